@@ -8,7 +8,10 @@ use ancho_sql::passes::Sought;
 use arrow::array::RecordBatch;
 use futures::FutureExt;
 
-use crate::{context::StatementContext, statements::views::query_text};
+use crate::{
+    context::StatementContext,
+    statements::{materialized::without_data_clause, views::query_text},
+};
 
 impl StatementContext {
     /// Adds a position to an error that arose after binding, by binding the statement again.
@@ -17,20 +20,19 @@ impl StatementContext {
             Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Unsupported) => error,
             other => return other,
         };
-        if values.is_none() && is_about_stored_string(&error, sql) {
+        if error.has_position() || (values.is_none() && is_about_stored_string(&error, sql)) {
             return Err(error);
         }
-        // The query of a view is bound as stored SQL, in which no error has a position.
-        let is_view =
-            sql.verb().keywords().starts_with("CREATE") && significant(sql).take(5).any(|token| token.is("view"));
-        let view = if is_view && error.culprit().is_none() { query_text(sql).ok() } else { None };
+        // The query of a view is bound as stored SQL, and the clauses of a table are checked without their spans.
+        let creates = sql.verb().keywords().starts_with("CREATE");
         let sought = match Sought::of(&error, values) {
             Some(sought) => sought,
-            None if view.is_some() => Sought { error: error.clone(), parameters: None, targets: Vec::new() },
+            None if creates => Sought { error: error.clone(), parameters: None, targets: Vec::new() },
             None => return Err(error),
         };
-        let start = view.map_or(0, |(_, at)| at);
-        let planned = sql.get(start..).filter(|_| start > 0).map_or_else(|| sql.clone(), Text::new);
+        let is_view = creates && significant(sql).take(5).any(|token| token.is("view"));
+        let view = if is_view { query_text(without_data_clause(sql).0).ok() } else { None };
+        let (planned, start) = view.map_or_else(|| (sql.clone(), 0), |(query, at)| (Text::new(&query), at));
         let again = Box::new(self.seeking(sought));
         let found = self.request.before_deadline(again.plan_statement(&planned, None).boxed()).await.err();
         Err(match found.filter(|found| found.clone().at_position(None) == error) {
@@ -46,30 +48,24 @@ fn is_about_stored_string(error: &Error, sql: &str) -> bool {
     is_unreadable && !significant(sql).any(|token| token.kind == Kind::Quoted && !token.text.starts_with('"'))
 }
 
-/// Adds a position to a missing table, or to an error in a definition. A table is found in the text, so one that
-/// authorization hides reads exactly alike.
+/// Adds a position to a missing table, or to a repeated name among the columns of a definition's query. A table is found
+/// in the text, so one that authorization hides reads exactly alike.
 pub(super) fn with_position(error: Error, sql: &str) -> Error {
-    use Verb::{Delete, Insert, Merge, Select, Table, Update, Values, With};
-    let has_query = matches!(Verb::of(sql), Select | With | Values | Table | Insert | Update | Delete | Merge);
+    use Verb::{Copy, Delete, Insert, Merge, Select, Table, Update, Values, With};
+    let verb = Verb::of(sql);
+    let creates = verb.keywords().starts_with("CREATE");
+    let reads = creates || matches!(verb, Select | With | Values | Table | Insert | Update | Delete | Merge | Copy);
     let at = match error.culprit() {
-        Some(Culprit::Name(table)) if has_query && error.kind == ErrorKind::NotFound => {
-            name_after(sql, table, &["from", "join", "into", "update", "using"])
+        Some(Culprit::Name(table)) if reads && error.kind == ErrorKind::NotFound => {
+            name_after(sql, table, &["from", "join", "into", "update", "using", "references", "copy"])
         }
-        None if error.kind == ErrorKind::Invalid => in_definition(&error, sql),
+        None if creates && error.condition == Some(Condition::DuplicateColumn) => {
+            query_text(sql).ok().map(|(query, at)| at + query.len() - skip_comments(&query).len())
+        }
         _ => None,
     };
     let Some(at) = at else { return error };
     at_offset(error, sql, at)
-}
-
-/// The place of an error in `CREATE` or `ALTER`, whose expressions are bound as stored SQL.
-fn in_definition(error: &Error, sql: &str) -> Option<usize> {
-    let first = significant(sql).next().filter(|token| token.is("create") || token.is("alter"))?;
-    if first.is("create") && error.condition == Some(Condition::DuplicateColumn) {
-        // The query that gives the columns.
-        return query_text(sql).ok().map(|(query, at)| at + query.len() - skip_comments(&query).len());
-    }
-    position_of(sql, Culprit::Name(error.unresolved_name_in_context()?))
 }
 
 /// Where a name is written, if only once; or else where it first follows one of these tokens.

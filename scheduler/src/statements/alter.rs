@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ancho_common::{
     alter::ColumnChange,
     dialect::folded,
-    error::{Error, Refinement, Result},
+    error::{Error, ErrorKind, Refinement, Result},
     partition::Partitioner,
     sql_text::Text,
     table_options::{Alter, INDEXES, OptionSpec, TableOptions, check_table_option, index_list},
@@ -20,7 +20,7 @@ use datafusion::{
     execution::SessionState,
     logical_expr::sqlparser::ast::{
         self, AlterColumnOperation, AlterTableOperation, ColumnDef, ColumnOption, Ident, ObjectName,
-        RenameTableNameKind, SqlOption, TableConstraint,
+        RenameTableNameKind, Spanned, SqlOption, TableConstraint,
     },
 };
 use futures::FutureExt;
@@ -35,6 +35,7 @@ use super::{
     },
     ddl,
     partition_by::PartitionBy,
+    positions,
 };
 use crate::{context::StatementContext, files::planned_column, write::routes};
 
@@ -46,6 +47,8 @@ pub struct AlterTable {
     /// A missing table is fine.
     if_exists: bool,
     operation: Operation,
+    /// The columns that it expects the table to have, as they are written.
+    columns: Vec<Ident>,
 }
 
 #[derive(Debug, Clone)]
@@ -94,6 +97,14 @@ impl AlterTable {
         let Ok([operation]) = <[AlterTableOperation; 1]>::try_from(alter.operations) else {
             return Err(Error::unsupported("ALTER TABLE takes one change at a time; write one statement for each"));
         };
+        let columns = match &operation {
+            AlterTableOperation::AddConstraint { constraint, .. } => positions::key_columns(constraint),
+            AlterTableOperation::ClusterBy { exprs } => positions::names(exprs),
+            AlterTableOperation::DropColumn { column_names, .. } => column_names.clone(),
+            AlterTableOperation::RenameColumn { old_column_name: name, .. }
+            | AlterTableOperation::AlterColumn { column_name: name, .. } => vec![name.clone()],
+            _ => Vec::new(),
+        };
         let operation = if plain { Operation::of(operation)? } else { None };
         if let Some(Operation::AddColumn { column, .. }) = &operation {
             options::check(std::slice::from_ref(column))?;
@@ -107,7 +118,7 @@ impl AlterTable {
                  PARTITION BY (…), CLUSTER BY (…), SET (option = value)",
             )
         })?;
-        Ok(Self { name, if_exists, operation })
+        Ok(Self { name, if_exists, operation, columns })
     }
 
     /// Sorts out what is supported of `CREATE [UNIQUE] INDEX [name] ON t (a, b)`.
@@ -140,14 +151,15 @@ impl AlterTable {
             Some(name) => Operation::Edit(Edit::AddIndex { name, columns, if_not_exists }),
             None => Operation::AddIndex(columns),
         };
-        Ok(Self { name: index.table_name, if_exists: false, operation })
+        let columns = positions::names(index.columns.iter().map(|key| &key.column.expr));
+        Ok(Self { name: index.table_name, if_exists: false, operation, columns })
     }
 
     /// The forms with `PARTITION BY`, which sqlparser does not read.
     pub(super) fn partition_by(text: &Text, names: &Names<'_>) -> Result<Option<Self>> {
         let Some((mut name, if_exists, change)) = PartitionBy::parse(text)? else { return Ok(None) };
         names.existing(&mut name)?;
-        Ok(Some(Self { name, if_exists, operation: Operation::PartitionBy(change) }))
+        Ok(Some(Self { name, if_exists, operation: Operation::PartitionBy(change), columns: Vec::new() }))
     }
 
     /// `DROP INDEX`.
@@ -156,7 +168,16 @@ impl AlterTable {
             return Err(Error::unsupported("DROP INDEX takes one index at a time"));
         };
         let operation = Operation::Edit(Edit::DropIndex(object_name(&name)?.table));
-        Ok(Self { name, if_exists, operation })
+        Ok(Self { name, if_exists, operation, columns: Vec::new() })
+    }
+
+    /// Its error at a column that the table lacks in `state`, or that it names twice.
+    pub(super) fn locate(&self, error: Error, state: &ClusterState) -> Error {
+        let table = self.table(state).ok().flatten().filter(|_| error.kind != ErrorKind::Unsupported);
+        match table.and_then(|table| positions::wrong_column(&self.columns, &table.schema.0)) {
+            Some(span) => error.at(span),
+            None => error,
+        }
     }
 
     /// The name of the table that it changes; none if it drops an index that does not exist.
@@ -336,7 +357,9 @@ impl AlterTable {
         let exists = |name: &str| table.schema.0.column_with_name(name).is_some();
         let change = match &self.operation {
             Operation::Edit(edit) => return Box::pin(edit.command(session, state, table)).await,
-            Operation::SetOptions(options) => return set_options(session, table, options),
+            Operation::SetOptions(options) => {
+                return positions::checked(options, Spanned::span, |some| set_options(session, table, some));
+            }
             Operation::AddIndex(columns) => return add_index(table, columns),
             Operation::DropColumn { name, if_exists } => {
                 if *if_exists && !exists(name) {
@@ -443,12 +466,13 @@ fn generation_change(operation: &AlterColumnOperation) -> Result<Option<Alterati
 
 /// A column as it would be in a table that is created with it.
 pub(super) async fn planned(session: &SessionState, column: &ColumnDef) -> Result<arrow::datatypes::Field> {
-    let (written, mut column) = (&column.data_type, column.clone());
+    let (written, span, mut column) = (&column.data_type, positions::of_type(column), column.clone());
     super::text_columns::replace_type(&mut column);
-    let columns = ancho_planner::catalog::time_zone::stored(&*planned_column(session, column).await?, session);
+    let columns = planned_column(session, column).await.map_err(|error| error.at(span))?;
+    let columns = ancho_planner::catalog::time_zone::stored(&columns, session);
     let field = columns.field(0);
     let field = arrow::datatypes::Field::new(field.name(), stored_type(field.data_type()), field.is_nullable());
-    super::text_columns::declared(session, field, written)
+    super::text_columns::declared(session, field, written).map_err(|error| error.at(span))
 }
 
 /// The checks that the state does not make itself.

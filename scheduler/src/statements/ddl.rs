@@ -28,8 +28,8 @@ use datafusion::{
     logical_expr::{
         DdlStatement, LogicalPlan,
         sqlparser::ast::{
-            CreateTable, CreateTableOptions, Expr as SqlExpr, SqlOption, Statement as Sql, Value, ValueWithSpan,
-            WrappedCollection,
+            CreateTable, CreateTableOptions, Expr as SqlExpr, Spanned, SqlOption, Statement as Sql, Value,
+            ValueWithSpan, WrappedCollection,
         },
     },
     sql::parser::Statement as DfStatement,
@@ -56,7 +56,7 @@ pub async fn create_request(
     parameters: Option<&RecordBatch>,
 ) -> Result<CreateRequest> {
     refuse_unsupported(&create)?;
-    let partition_by = create.partition_by.take().map(|e| expressions(*e)).unwrap_or_default();
+    let partition_by = create.partition_by.take().map(|all| expressions(&members(*all))).unwrap_or_default();
     let mut params = table_params(std::mem::replace(&mut create.table_options, CreateTableOptions::None))?;
     if let Some(WrappedCollection::NoWrapping(list) | WrappedCollection::Parentheses(list)) = create.cluster_by.take() {
         take_cluster_by(list, &mut params)?;
@@ -126,12 +126,12 @@ fn refuse_unsupported(create: &CreateTable) -> Result<()> {
         (create.clone.is_some(), "CLONE"),
         (create.inherits.is_some(), "INHERITS"),
     ];
-    check_clauses("CREATE TABLE", &refused)
+    check_clauses("CREATE TABLE", &refused.map(|(given, clause)| (given.then(|| create.name.span()), clause)))
 }
 
-/// `PARTITION BY (a, b)` parses as a tuple, `PARTITION BY (a)` and `PARTITION BY a` as expressions.
-pub(super) fn expressions(expr: SqlExpr) -> Vec<String> {
-    members(expr).iter().map(ToString::to_string).collect()
+/// The stored form of partition expressions.
+pub(super) fn expressions(list: &[SqlExpr]) -> Vec<String> {
+    list.iter().map(ToString::to_string).collect()
 }
 
 fn table_params(given: CreateTableOptions) -> Result<BTreeMap<String, String>> {
@@ -142,7 +142,9 @@ fn table_params(given: CreateTableOptions) -> Result<BTreeMap<String, String>> {
     };
     let params = options(list)?;
     for (key, value) in &params {
-        check_table_option(key, value).map_err(|problem| Error::invalid(format!("table option {key}: {problem}")))?;
+        // The problem may have a position in the text of the value.
+        check_table_option(key, value)
+            .map_err(|problem| Error::invalid(format!("table option {key}: {problem}")).at_position(None))?;
     }
     Ok(params)
 }
@@ -188,7 +190,8 @@ pub(super) fn take_cluster_by(list: Vec<SqlExpr>, params: &mut BTreeMap<String, 
     }
 }
 
-fn members(expr: SqlExpr) -> Vec<SqlExpr> {
+/// `PARTITION BY (a, b)` parses as a tuple, `PARTITION BY (a)` and `PARTITION BY a` as expressions.
+pub(super) fn members(expr: SqlExpr) -> Vec<SqlExpr> {
     match expr {
         SqlExpr::Tuple(items) => items,
         SqlExpr::Nested(inner) => members(*inner),

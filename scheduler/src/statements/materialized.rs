@@ -1,5 +1,5 @@
 //! `CREATE`, `REFRESH`, `ALTER` and `DROP MATERIALIZED VIEW`.
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Refinement, Result},
@@ -15,7 +15,7 @@ use ancho_frontend::{caller::Caller, request::Principal};
 use ancho_planner::catalog::names::Names;
 use ancho_sql::parse::statement::{table, takes, whole};
 use datafusion::logical_expr::sqlparser::{
-    ast::{CreateTableOptions, ObjectName},
+    ast::{CreateTableOptions, ObjectName, Spanned, SqlOption},
     parser::Parser,
 };
 use futures::FutureExt;
@@ -23,6 +23,7 @@ use futures::FutureExt;
 use super::{
     catalog::{drop_tables, relation, renaming},
     ddl,
+    positions::checked,
     views::{CreateView, parse_create},
 };
 use crate::{
@@ -33,7 +34,7 @@ use crate::{
 /// Such a statement, with full names.
 #[derive(Debug, Clone)]
 pub enum Materialized {
-    Create { view: Box<CreateView>, options: BTreeMap<String, String>, with_data: bool },
+    Create { view: Box<CreateView>, options: Vec<SqlOption>, with_data: bool },
     Refresh { name: TableName, with_data: bool },
     Rename { name: TableName, to: TableName, if_exists: bool },
     Drop { names: Vec<TableName>, if_exists: bool, behavior: DropBehavior },
@@ -43,9 +44,10 @@ impl Materialized {
     pub(super) fn create(text: &Text, names: &Names<'_>) -> Result<Self> {
         let (sql, with_data) = without_data_clause(text);
         let mut create = parse_create(sql)?;
-        let mut options = BTreeMap::new();
+        let mut options = Vec::new();
         if let CreateTableOptions::With(list) = create.options {
-            options = ddl::options(list)?;
+            checked(&list, Spanned::span, |some| ddl::options(some.to_vec()))?;
+            options = list;
             create.options = CreateTableOptions::None;
         }
         create.materialized = false;
@@ -147,7 +149,7 @@ async fn definition(
     engine: &StatementContext,
     state: &Arc<ClusterState>,
     create: &CreateView,
-    options: &BTreeMap<String, String>,
+    options: &[SqlOption],
 ) -> Result<DatasetSpec> {
     create.name.check_for_materialized_view()?;
     if create.name.is_temporary() || create.query.reads.iter().any(TableName::is_temporary) {
@@ -169,9 +171,12 @@ async fn definition(
         outputs: view.outputs,
         time_zone: engine.request.settings.time_zone.clone(),
         owner,
-        options: options.clone(),
+        ..StoredQuery::default()
     };
-    let (spec, warnings) = DatasetSpec::materialized_view(view.name.to_string(), &query)?;
+    let (spec, warnings) = checked(options, Spanned::span, |some| {
+        let query = StoredQuery { options: ddl::options(some.to_vec())?, ..query.clone() };
+        DatasetSpec::materialized_view(view.name.to_string(), &query)
+    })?;
     engine.request.notices.add_all(&warnings);
     Ok(spec)
 }
@@ -205,7 +210,7 @@ fn read_refresh(parser: &mut Parser<'_>) -> Result<(ObjectName, bool), String> {
 }
 
 /// The statement before its `WITH [NO] DATA`, which sqlparser does not read, and whether it loads rows.
-fn without_data_clause(sql: &str) -> (&str, bool) {
+pub(crate) fn without_data_clause(sql: &str) -> (&str, bool) {
     let tokens: Vec<_> = significant(sql).filter(|token| !token.is(";")).collect();
     match tokens.as_slice() {
         [.., with, no, data] if with.is("with") && no.is("no") && data.is("data") => (&sql[..with.start], false),

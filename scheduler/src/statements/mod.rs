@@ -22,6 +22,7 @@ pub(crate) mod materialized;
 mod names;
 mod partition_by;
 mod parts;
+mod positions;
 pub(crate) mod prepare;
 mod query;
 mod replay;

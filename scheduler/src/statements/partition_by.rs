@@ -10,14 +10,22 @@ use ancho_control::state::{Table, TableName, lookup::existing, relayout::Relayou
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::definition::new_table;
 use ancho_sql::parse::statement::{after_keywords, end, table, takes};
-use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser, tokenizer::Token};
+use datafusion::logical_expr::sqlparser::{
+    ast::{Expr, ObjectName},
+    parser::Parser,
+    tokenizer::Token,
+};
 use futures::FutureExt;
 
+use super::{
+    ddl,
+    positions::{checked, in_expression},
+};
 use crate::{context::StatementContext, relayout, write::routes};
 
 #[derive(Debug, Clone)]
 pub(super) enum PartitionBy {
-    Set(Vec<String>),
+    Set(Vec<Expr>),
     Cancel,
 }
 
@@ -50,14 +58,14 @@ impl PartitionBy {
     }
 }
 
-fn expressions(parser: &mut Parser<'_>) -> Result<Vec<String>, String> {
+fn expressions(parser: &mut Parser<'_>) -> Result<Vec<Expr>, String> {
     if parser.consume_tokens(&[Token::LParen, Token::RParen]) {
         return Ok(Vec::new());
     }
-    parser.parse_expr().map(super::ddl::expressions).map_err(|e| e.to_string())
+    parser.parse_expr().map(ddl::members).map_err(|e| e.to_string())
 }
 
-async fn set(engine: &StatementContext, name: &TableName, expressions: &[String], caller: &Caller) -> Result<()> {
+async fn set(engine: &StatementContext, name: &TableName, expressions: &[Expr], caller: &Caller) -> Result<()> {
     let requested = engine.attempts(|state, _| async move {
         let table = existing(&state, name)?;
         if table.dataset.is_some() {
@@ -65,8 +73,11 @@ async fn set(engine: &StatementContext, name: &TableName, expressions: &[String]
                 format!("the partitioning of table {name} is that of its spec; set partition_by there and apply it");
             return Err(Error::unsupported(text).into());
         }
-        let (schema, key) = (Arc::clone(&table.schema.0), table.primary_key.clone());
-        let spec = new_table(name.clone(), schema, expressions.to_vec(), key, table.params.clone())?.partition_spec;
+        let partitioned = |list: &[Expr]| {
+            let (schema, key) = (Arc::clone(&table.schema.0), table.primary_key.clone());
+            new_table(name.clone(), schema, ddl::expressions(list), key, table.params.clone())
+        };
+        let spec = checked(expressions, |expr| in_expression(expr, &table.schema.0), partitioned)?.partition_spec;
         routes(&state, &table)?;
         Ok((table.id, relayout::request(engine, &table, spec.clone(), false).boxed().await?, spec))
     });

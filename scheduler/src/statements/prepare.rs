@@ -24,6 +24,7 @@ use arrow::{
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use datafusion::logical_expr::LogicalPlan;
+use futures::FutureExt;
 
 use super::{
     caching::Call,
@@ -82,11 +83,16 @@ impl StatementContext {
                 Box::pin(write.announce(&attempt)).await?
             }
             // As in PostgreSQL, a definition is checked when it runs.
-            Statement::CreateTable(create) if create.query.is_none() => (Arc::clone(&none), none),
+            Statement::CreateTable(create) if create.query.is_none() && self.sought.is_none() => {
+                (Arc::clone(&none), none)
+            }
             Statement::CreateTable(create) => {
                 let mut create = like::expanded(create.as_ref().clone(), &state, self.dialect())?;
                 super::constraints::foreign_keys::take(&mut create);
-                let request = ddl::create_request(attempt.session(), create, None).await?;
+                let request = match self.sought.is_some() {
+                    true => super::positions::located_request(attempt.session(), create).boxed().await?,
+                    false => ddl::create_request(attempt.session(), create, None).await?,
+                };
                 let wanted = request.query.as_ref().map(parameter_schema).transpose()?;
                 (Arc::clone(&none), wanted.unwrap_or(none))
             }
@@ -105,6 +111,12 @@ impl StatementContext {
                         Box::pin(write.announce(&attempt)).await?
                     }
                 }
+            }
+            Statement::Copy(copy) if self.sought.is_some() => {
+                if let Some(query) = copy.query() {
+                    attempt.logical(of_query(Box::new(query.clone()))?, None).boxed().await?;
+                }
+                (Arc::clone(&none), none)
             }
             Statement::Copy(_)
             | Statement::Catalog(_)

@@ -16,7 +16,10 @@ use ancho_sql::{
 use datafusion::{
     common::format::{ExplainFormat, ExplainStatementOptions},
     error::DataFusionError,
-    logical_expr::sqlparser::ast::{self, CreateTable, SetExpr, Statement as Sql, With},
+    logical_expr::sqlparser::{
+        ast::{self, CreateTable, SetExpr, Spanned, Statement as Sql, With},
+        tokenizer::Span,
+    },
     sql::parser::Statement as DfStatement,
 };
 
@@ -256,7 +259,10 @@ impl Statement {
             {
                 Ok(Self::Query(of_query(parse_query("SELECT schema_name FROM information_schema.schemata")?)?))
             }
-            Sql::AlterTable(alter) => Ok(Self::AlterTable(Box::new(AlterTable::parse(alter)?))),
+            Sql::AlterTable(alter) => {
+                let span = alter.operations.last().map_or(Span::empty(), Spanned::span);
+                Ok(Self::AlterTable(Box::new(AlterTable::parse(alter).map_err(|error| error.at(span))?)))
+            }
             Sql::CreateIndex(index) => Ok(Self::AlterTable(Box::new(AlterTable::create_index(index)?))),
             Sql::Drop { object_type: ast::ObjectType::Index, if_exists, names, table: None, .. } => {
                 Ok(Self::AlterTable(Box::new(AlterTable::drop_index(names, if_exists)?)))

@@ -147,7 +147,10 @@ impl StatementContext {
                 self.at_once(statement.name(), run).await
             }
             Statement::AlterTable(alter) => {
-                let change = async |engine: Self| alter.run(&engine, caller).await;
+                let change = async |engine: Self| {
+                    let state = engine.state().await?;
+                    alter.run(&engine, caller).await.map_err(|error| alter.locate(error, &state))
+                };
                 self.undoable("ALTER TABLE", change).await
             }
             Statement::Query(_) | Statement::Explain { .. } => {

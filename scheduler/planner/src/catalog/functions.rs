@@ -14,7 +14,7 @@ use ancho_control::state::{
 };
 use ancho_semantics::functions::quoting::quote_ident;
 use ancho_sql::{
-    parse::parse_unlocated,
+    parse::{parse_unlocated, parse_with},
     passes::{self, FoundFunction, SqlFunction, reference_of},
 };
 use datafusion::{
@@ -22,10 +22,10 @@ use datafusion::{
     error::DataFusionError,
     execution::SessionState,
     logical_expr::sqlparser::ast::{
-        DataType, Expr, FunctionArguments, ObjectName, ObjectNamePart, Query, SelectItem, SetExpr, Statement as Sql,
-        TableFactor, Value, Visitor, VisitorMut,
+        DataType, Expr, FunctionArguments, ObjectName, ObjectNamePart, Query, SelectItem, SetExpr, Spanned,
+        Statement as Sql, TableFactor, Value, Visitor, VisitorMut,
     },
-    sql::parser::Statement,
+    sql::parser::{DFParser, Statement},
 };
 
 use super::{CATALOG, DEFAULT_SCHEMA, postgres, scope::Scope};
@@ -120,10 +120,19 @@ fn find(session: &SessionState, name: TableReference, arity: usize) -> Option<Ar
 /// The function that a call in this session means, for the binder.
 pub(super) fn resolve(session: &SessionState, name: &TableReference, arity: usize) -> FoundFunction {
     let Some(function) = find(session, name.clone(), arity) else { return Ok(None) };
-    Ok(Some(Arc::new(parsed(&function).map_err(|error| error.context(&format!("function {}", function.name)))?)))
+    Ok(Some(Arc::new(parsed(&function, false).map_err(|error| error.context(&format!("function {}", function.name)))?)))
 }
 
-fn parsed(function: &Function) -> Result<SqlFunction> {
+/// Gives an error in the body of a new function its position in [`Function::sql`].
+#[must_use]
+pub fn locate(session: &SessionState, function: &Function, error: Error) -> Error {
+    match parsed(function, true) {
+        Ok(written) => passes::locate_in_body(session, error, &function.name.table, &written),
+        Err(_) => error,
+    }
+}
+
+fn parsed(function: &Function, is_located: bool) -> Result<SqlFunction> {
     let dialect = SqlDialect::of_stored(&function.sql).0;
     let data_type = |sql: &str| -> Result<DataType> {
         dialect.parse(|| {
@@ -134,26 +143,24 @@ fn parsed(function: &Function) -> Result<SqlFunction> {
     for parameter in &function.parameters {
         parameters.push((parameter.name.clone().unwrap_or_default(), data_type(&parameter.data_type.sql)?));
     }
-    let (mut body, returns) = (body(&function.sql)?, data_type(&function.returns.sql)?);
+    let (mut body, returns) = (body(&function.sql, is_located)?, data_type(&function.returns.sql)?);
     qualify(&mut body, &function.bindings, true);
     Ok(SqlFunction { parameters, returns, is_strict: function.is_strict, dialect, body })
 }
 
-/// The expression of [`Function::sql`].
+/// The expression of [`Function::sql`]. If it `is_located`, it and its errors have positions in that text.
 ///
 /// # Errors
 /// It is anything else, or the expression reads more than its arguments.
-pub fn body(sql: &str) -> Result<Expr> {
-    let body = SqlDialect::of_stored(sql).0.parse(|| only_value(sql))?;
-    match body.walk(&mut Refusals) {
-        ControlFlow::Break(what) => Err(Error::unsupported(format!("{what} is not supported in a function's body"))),
-        ControlFlow::Continue(()) => Ok(body),
-    }
+pub fn body(sql: &str, is_located: bool) -> Result<Expr> {
+    let body = SqlDialect::of_stored(sql).0.parse(|| only_value(sql, is_located))?;
+    body.walk(&mut Refusals).break_value().map_or(Ok(body), Err)
 }
 
-fn only_value(sql: &str) -> Result<Expr> {
+fn only_value(sql: &str, is_located: bool) -> Result<Expr> {
     let other = || Error::unsupported("a function's body other than SELECT with one expression is not supported");
-    let mut statements = parse_unlocated(sql, |parser| Ok(parser.parse_statements()?))?;
+    let read = |parser: &mut DFParser<'_>| parser.parse_statements().map_err(Error::from);
+    let mut statements = if is_located { parse_with(sql, read)? } else { parse_unlocated(sql, read)? };
     let (Some(Statement::Statement(mut sql)), None) = (statements.pop_front(), statements.pop_front()) else {
         return Err(other());
     };
@@ -174,19 +181,23 @@ fn only_value(sql: &str) -> Result<Expr> {
 /// Finds what would read tables or the catalog with the caller's privileges, or change the caller's session.
 struct Refusals;
 
-impl Visitor for Refusals {
-    type Break = String;
+fn refused(what: &str, part: &impl Spanned) -> ControlFlow<Error> {
+    ControlFlow::Break(Error::unsupported(format!("{what} is not supported in a function's body")).at(part.span()))
+}
 
-    fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<String> {
-        ControlFlow::Break("a subquery".to_owned())
+impl Visitor for Refusals {
+    type Break = Error;
+
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<Error> {
+        refused("a subquery", query)
     }
 
-    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<String> {
+    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<Error> {
         if let Expr::Function(call) = expr
             && let Some(TableReference::Bare { table: name }) = reference_of(&call.name)
             && (&*name == "set_config" || postgres::has_function(&name))
         {
-            return ControlFlow::Break(format!("function {name}"));
+            return refused(&format!("function {name}"), &call.name);
         }
         ControlFlow::Continue(())
     }

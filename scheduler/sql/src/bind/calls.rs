@@ -58,6 +58,11 @@ pub(super) fn arguments_of(call: &ast::Function) -> &[FunctionArg] {
     if let ast::FunctionArguments::List(list) = &call.args { &list.args } else { &[] }
 }
 
+/// The names by which a function's body means the parameter at this index.
+pub(super) fn parameter_names(function: &str, own: &str, at: usize) -> [String; 3] {
+    [own.to_owned(), format!("{function}.{own}"), format!("${}", at + 1)]
+}
+
 impl Binder<'_> {
     /// A scalar function that every session has.
     pub(super) fn function(&self, name: &str) -> Result<Arc<ScalarUDF>> {
@@ -239,8 +244,7 @@ impl Binder<'_> {
             let value = self.cast_for_function(value, data_type, scope)?;
             nulls.extend(function.is_strict.then(|| value.clone().is_null()));
             shaping.extend(has(&value, shapes_rows).then(|| value.clone().is_null()));
-            let names = [own.clone(), format!("{}.{own}", name.table()), format!("${}", at + 1)];
-            locals.extend(names.map(|known| (known, value.clone())));
+            locals.extend(parameter_names(name.table(), own, at).map(|known| (known, value.clone())));
         }
         let session = self.session;
         let is_over_rows = |part: &ast::Expr| {

@@ -67,7 +67,7 @@ pub use self::{
     lambdas::lambda_of,
     parameters::{has_parameter_in_values, with_parameter_types},
     scope::reference_of,
-    sought::Sought,
+    sought::{Sought, locate_in_body, locate_in_row},
 };
 use self::{
     error::Result,

@@ -1,6 +1,7 @@
 //! The position of an error that arose after binding, where nothing has a span.
 //!
 //! The failed statement is bound again, and each part is coerced and folded alone. The first that fails alike is at fault.
+//! An expression that failed in its stored form is bound again as it was written.
 use std::sync::Arc;
 
 use ancho_core::{
@@ -13,18 +14,27 @@ use arrow::{
     datatypes::{DataType, FieldRef, Schema},
 };
 use datafusion::{
-    common::{DFSchema, ScalarValue, tree_node::TreeNodeRecursion},
+    common::{DFSchema, ScalarValue, TableReference, tree_node::TreeNodeRecursion},
+    execution::SessionState,
     logical_expr::{
         Cast, EmptyRelation, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, TryCast, Volatility, WindowFrame,
-        WindowFrameBound, expr::ScalarFunction, lit, sqlparser::tokenizer::Span,
+        WindowFrameBound,
+        expr::ScalarFunction,
+        lit,
+        sqlparser::{
+            ast::{self, Spanned},
+            tokenizer::Span,
+        },
     },
     physical_planner::is_window_frame_bound_valid,
 };
 
 use super::{
-    Binder,
+    Binder, SqlFunction,
+    calls::parameter_names,
     error::{BindError, Result},
-    scope::{Scope, project},
+    scope::{Relation, Scope, project},
+    types::SqlType,
 };
 use crate::{
     dialect::assigned,
@@ -70,9 +80,55 @@ impl Sought {
             targets: Vec::new(),
         })
     }
+
+    /// Whether a part fails alike. The statement's error may have a context before it.
+    fn is(&self, own: &Error) -> bool {
+        self.error
+            .message
+            .strip_suffix(&own.message)
+            .is_some_and(|context| context.is_empty() || context.ends_with(": "))
+    }
+}
+
+/// Gives the error of a check, a default or a generated column its position. `written` may read these columns of `table`.
+#[must_use]
+pub fn locate_in_row(
+    session: &SessionState,
+    error: Error,
+    written: &ast::Expr,
+    table: &str,
+    columns: &Schema,
+) -> Error {
+    let Ok(schema) = DFSchema::try_from_qualified_schema(TableReference::bare(table), columns) else { return error };
+    let row = Relation::new(LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: true, schema: schema.into() }));
+    let has_text_types = row.columns.iter().any(|own| own.sql_type != SqlType::Arrow);
+    let binder = Binder { catalog: None, has_text_types, ..Binder::new(session) };
+    binder.locate(error, written, &Scope::new(&row.columns, row.plan.schema(), None))
+}
+
+/// Gives an error in the body of a function its position there.
+#[must_use]
+pub fn locate_in_body(session: &SessionState, error: Error, name: &str, function: &SqlFunction) -> Error {
+    let mut binder = Binder { dialect: function.dialect, calls_deep: 1, ..Binder::new(session) };
+    let (schema, mut locals) = (DFSchema::empty(), Vec::new());
+    let scope = Scope::new(&[], &schema, None);
+    for (at, (own, data_type)) in function.parameters.iter().enumerate() {
+        let Ok(value) = binder.cast_for_function(lit(ScalarValue::Null), data_type, &scope) else { return error };
+        locals.extend(parameter_names(name, own, at).map(|known| (known, value.clone())));
+    }
+    binder.locate(error, &function.body, &Scope { locals: &locals, ..scope })
 }
 
 impl Binder<'_> {
+    /// The error at the part of an expression that fails alike, or else at its start.
+    fn locate(mut self, error: Error, written: &ast::Expr, scope: &Scope<'_>) -> Error {
+        self.sought = Sought::of(&error, None).map(Arc::new);
+        match self.bind(written, scope) {
+            Err(own) if own.error.sqlstate() == error.sqlstate() && self.trials < MAX_TRIALS => error.at(own.span),
+            _ => error.at(written.span()),
+        }
+    }
+
     /// Fails if `trial` fails with the sought error. SQL without positions is not tried.
     fn seek(&mut self, span: impl FnOnce() -> Span, trial: impl FnOnce(&Self) -> error::Result<()>) -> Result<()> {
         let Some(sought) = self.sought.clone() else { return Ok(()) };
@@ -86,7 +142,7 @@ impl Binder<'_> {
         }
         self.trials += 1;
         match trial(self) {
-            Err(own) if own.message == sought.error.message => Err(BindError { error: sought.error.clone(), span }),
+            Err(own) if sought.is(&own) => Err(BindError { error: sought.error.clone(), span }),
             _ => Ok(()),
         }
     }
@@ -176,7 +232,7 @@ impl Binder<'_> {
             if let Expr::ScalarFunction(call) = part
                 && call.func.signature().volatility == Volatility::Immutable
                 && let Err(own) = self.try_call(call, schema)
-                && self.sought.as_ref().is_some_and(|sought| sought.error.message == own.message)
+                && self.sought.as_ref().is_some_and(|sought| sought.is(&own))
             {
                 failure = Some(own);
                 return Ok(TreeNodeRecursion::Stop);

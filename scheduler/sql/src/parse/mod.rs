@@ -75,7 +75,7 @@ pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<
 #[doc(hidden)]
 pub fn parse_unlocated<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<T>) -> Result<T> {
     limits::with_dialect(sql.len(), |dialect| {
-        let mut tokens = rewritten(tokens(dialect, sql)?)?;
+        let mut tokens = tokens(dialect, sql).and_then(rewritten).map_err(|error| error.at_position(None))?;
         tokens.iter_mut().for_each(|token| token.span = Span::empty());
         parse(&mut parser_over(dialect, tokens)?)
     })

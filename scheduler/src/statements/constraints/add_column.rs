@@ -76,15 +76,14 @@ async fn first_step(
             }
             other => {
                 let unless = if other == ColumnOption::NotNull { " without a DEFAULT" } else { "" };
-                return Err(Error::unsupported(format!(
-                    "column {name}: adding it as {other}{unless} is not supported"
-                )));
+                let text = format!("column {name}: adding it as {other}{unless} is not supported");
+                return Err(Error::unsupported(text).at(column.name.span));
             }
         }
     }
     let field = Arc::new(Box::pin(planned(session, &column)).await?);
     let mut added = ColumnChange::Add { column: field.as_ref().clone() };
-    check_change(state, table, &added)?;
+    check_change(state, table, &added).map_err(|error| error.at(column.name.span))?;
     if !has_values && declared.constraints.is_empty() {
         return Ok((column_command(state, table, added)?, Rest::default()));
     }
@@ -258,6 +257,7 @@ impl StatementContext {
         }
         // The privilege to alter the table covers the scan of its rows.
         self.permit.lock().target = Some(table.name.clone());
-        self.change(&dml::backfill(table, column)?, None, caller).await
+        // The client did not write this statement.
+        self.change(&dml::backfill(table, column)?, None, caller).await.map_err(|error| error.at_position(None))
     }
 }

@@ -14,6 +14,7 @@ use ancho_control::state::{
     Constraint, Constraints, GeneratedColumn, Generation, Identity, MAX_NAME_BYTES, NewTable, Table, TableName,
 };
 use ancho_planner::{catalog::session_functions, distribute::topology::Topology};
+use ancho_sql::passes::locate_in_row;
 use arrow::{
     array::RecordBatch,
     datatypes::{DataType, Field, FieldRef, Schema, SchemaRef},
@@ -24,7 +25,7 @@ use datafusion::{
         Expr, LogicalPlan, Projection,
         sqlparser::ast::{
             CheckConstraint, CreateTable, Expr as SqlExpr, Ident, IndexColumn, NullsDistinctOption, OrderByOptions,
-            TableConstraint, UniqueConstraint, Value,
+            Spanned, TableConstraint, UniqueConstraint, Value,
         },
     },
 };
@@ -63,6 +64,11 @@ impl<'a> Shape<'a> {
         self.schema.fields().find(name).map(|(_, field)| field).ok_or_else(|| {
             Error::invalid(format!("table {} has no column {name}", self.name)).with(Condition::UnknownColumn)
         })
+    }
+
+    /// The error of an expression over a row, after `context` and with its position.
+    fn locate(self, session: &SessionState, error: Error, context: &str, written: &SqlExpr) -> Error {
+        locate_in_row(&storing(session), error.context(context), written, &self.name.table, self.schema)
     }
 }
 
@@ -169,7 +175,10 @@ impl Declared {
         let (constraint, suffix) = match &self.rule {
             Rule::Check(condition) => {
                 let check = Box::pin(check(session, table, condition)).await;
-                (check.map_err(|error| error.context(&format!("CHECK ({condition})")))?, "check")
+                (
+                    check.map_err(|error| table.locate(session, error, &format!("CHECK ({condition})"), condition))?,
+                    "check",
+                )
             }
             Rule::Unique(columns) => (unique(session, table, columns)?, "key"),
         };
@@ -255,7 +264,8 @@ pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value
         if error.condition == Some(Condition::UnknownColumn) {
             "it cannot refer to a column; write a string in single quotes".clone_into(&mut error.message);
         }
-        error.context(&format!("DEFAULT of column {}", column.name()))
+        let error = error.context(&format!("DEFAULT of column {}", column.name()));
+        locate_in_row(&storing(session), error, value, "", &Schema::empty())
     })
 }
 
@@ -291,12 +301,15 @@ fn stored(session: &SessionState, expr: &SqlExpr) -> Result<String> {
 
 /// A stored expression runs for every writer, so it reads no table and has no parameter.
 fn check_closed(expr: &SqlExpr) -> Result<()> {
-    let found = walk_expressions(expr, |part| match part {
-        SqlExpr::Subquery(_) | SqlExpr::InSubquery { .. } | SqlExpr::Exists { .. } => ControlFlow::Break("a subquery"),
-        SqlExpr::Value(value) if matches!(value.value, Value::Placeholder(_)) => ControlFlow::Break("a parameter"),
-        _ => ControlFlow::Continue(()),
+    let found = walk_expressions(expr, |part| {
+        let what = match part {
+            SqlExpr::Subquery(_) | SqlExpr::InSubquery { .. } | SqlExpr::Exists { .. } => "a subquery",
+            SqlExpr::Value(value) if matches!(value.value, Value::Placeholder(_)) => "a parameter",
+            _ => return ControlFlow::Continue(()),
+        };
+        ControlFlow::Break(Error::invalid(format!("{what} is not allowed here")).at(part.span()))
     });
-    found.break_value().map_or(Ok(()), |what| Err(Error::invalid(format!("{what} is not allowed here"))))
+    found.break_value().map_or(Ok(()), Err)
 }
 
 /// The stored form of an expression over one row, the columns that it reads, and its plan.
@@ -343,7 +356,7 @@ pub(super) async fn generated_column(
     (column, value): (&str, &SqlExpr),
     others: &[String],
 ) -> Result<GeneratedColumn> {
-    let named = |error: Error| error.context(&format!("generated column {column}"));
+    let named = |error: Error| table.locate(session, error, &format!("generated column {column}"), value);
     let (sql, columns, _) = Box::pin(over_row(session, table, value)).await.map_err(named)?;
     if let Some(other) = columns.iter().find(|name| *name == column || others.contains(name)) {
         return Err(named(Error::invalid(format!("it cannot read the generated column {other}"))));

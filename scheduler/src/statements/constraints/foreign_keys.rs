@@ -1,20 +1,25 @@
 //! Declares foreign keys, which are listed but not enforced.
 use ancho_common::{
     dialect::folded,
-    error::{Error, Result},
+    error::{Condition, Error, Result},
     release::ClusterVersion,
 };
 use ancho_control::state::{
     ClusterState, ForeignKey, MAX_NAME_BYTES, Table, TableName, definitions::Step, lookup::existing,
 };
 use ancho_planner::catalog::object_name;
-use datafusion::logical_expr::sqlparser::ast::{ColumnOption, CreateTable, ForeignKeyConstraint, TableConstraint};
+use datafusion::logical_expr::sqlparser::ast::{
+    ColumnOption, CreateTable, ForeignKeyConstraint, Spanned, TableConstraint,
+};
 
 use super::declare::{check_name, free_name};
 use crate::{
     context::StatementContext,
     permit::Need,
-    statements::show_create::{identifier, identifiers, qualified},
+    statements::{
+        positions::wrong_column,
+        show_create::{identifier, identifiers, qualified},
+    },
 };
 
 /// Takes the foreign keys out of a statement.
@@ -70,12 +75,13 @@ impl StatementContext {
         state.require(ClusterVersion::V3, "a foreign key")?;
         Need::Definition(target.clone()).check(&self.access(&state)?, &state, self.dialect())?;
         let (table, target) = (existing(&state, table)?, existing(&state, &target)?);
+        let of_target = declared.foreign_table.span();
         if table.name.is_temporary() != target.name.is_temporary() {
-            return Err(Error::invalid("a foreign key cannot link a temporary table and a permanent one"));
+            return Err(Error::invalid("a foreign key cannot link a temporary table and a permanent one").at(of_target));
         }
         let enforced = declared.characteristics.and_then(|traits| traits.enforced);
         if enforced == Some(true) {
-            return Err(Error::unsupported("a foreign key that is ENFORCED is not supported"));
+            return Err(Error::unsupported("a foreign key that is ENFORCED is not supported").at(of_target));
         }
         let columns: Vec<String> = declared.columns.iter().map(folded).collect();
         let mut referenced: Vec<String> = declared.referred_columns.iter().map(folded).collect();
@@ -87,12 +93,19 @@ impl StatementContext {
                 "the foreign key ({}) must reference as many columns of table {}, by name or as its primary key",
                 columns.join(", "),
                 target.name
-            )));
+            ))
+            .at(of_target));
         }
         let name = declared.name.as_ref().map_or_else(|| default_name(&state, &table, &columns), folded);
         check_name(&name)?;
         let key = Some(ForeignKey { columns, table: target.id, referenced, options: options(declared) });
-        self.defer(Step::ForeignKey { table: table.id, name: name.clone(), key }).await?;
+        self.defer(Step::ForeignKey { table: table.id, name: name.clone(), key }).await.map_err(|error| {
+            let own = wrong_column(&declared.columns, &table.schema.0);
+            match own.or_else(|| wrong_column(&declared.referred_columns, &target.schema.0)) {
+                Some(span) if error.has_condition(Condition::UnknownColumn) => error.at(span),
+                _ => error,
+            }
+        })?;
         if enforced.is_none() {
             self.request.notices.warn(format!("foreign key {name} is not enforced: no write is checked or cascaded"));
         }

@@ -9,7 +9,7 @@ use ancho_control::state::{ClusterState, Table, lookup::existing};
 use ancho_planner::catalog::object_name;
 use ancho_sql::parse::{
     like::{ALL, CHECKS, DEFAULTS, GENERATED, IDENTITY, KEYS, MARKER, STORAGE},
-    parse_with,
+    parse_unlocated,
 };
 use datafusion::{
     logical_expr::sqlparser::ast::{
@@ -111,7 +111,7 @@ fn definition(table: &Table, included: &[&str], dialect: SqlDialect) -> Result<C
     if included.contains(&STORAGE) && !table.partition_spec.declared().is_empty() {
         sql += &format!(" PARTITION BY ({})", table.partition_spec.expressions.join(", "));
     }
-    if let DfStatement::Statement(parsed) = parse_with(&sql, |parser| Ok(parser.parse_statement()?))?
+    if let DfStatement::Statement(parsed) = parse_unlocated(&sql, |parser| Ok(parser.parse_statement()?))?
         && let Sql::CreateTable(mut create) = *parsed
     {
         if dialect.is_postgresql() {

@@ -31,7 +31,7 @@ use parking_lot::Mutex;
 use super::{Copy, What};
 use crate::{
     context::StatementContext,
-    statements::constraints::defaults,
+    statements::{constraints::defaults, positions::checked},
     write::{WriteKind, draws::Draws, generated::input_schema},
 };
 
@@ -61,16 +61,17 @@ impl StatementContext {
 
     /// One write. After an earlier one has `failed`, the files are read as an import into the table reads them.
     async fn copy_rows(&self, copy: &Copy, planned: &Planned, failed: Option<&Error>, caller: &Caller) -> Result<u64> {
-        let What::Table(name, columns) = &copy.what else {
+        let What::Table(name, listed) = &copy.what else {
             return Err(Error::internal("rows are copied into a query"));
         };
         let name = object_name(name)?;
-        let columns: Vec<String> = columns.iter().map(folded).collect();
+        let columns: Vec<String> = listed.iter().map(folded).collect();
         let (name, columns) = (&name, &columns);
         let draws = &Arc::<Draws>::default();
         self.write_attempts(|state, attempt| async move {
             let attempt = draws.lend(attempt);
             let table = writable(&state, name)?;
+            checked(listed, |name| name.span, |some| targets(&table, &Vec::from_iter(some.iter().map(folded))))?;
             let definition = (table.id, table.schema_version);
             // A retry inspects the files again only if the table was altered by then.
             let known = planned.lock().clone().filter(|(planned_for, _)| *planned_for == definition);

@@ -25,11 +25,12 @@ use datafusion::{
         ast::{Ident, ObjectName, Query, Statement as Sql},
         keywords::Keyword,
         parser::{IsOptional, Parser, ParserError},
-        tokenizer::Token,
+        tokenizer::{Span, Token},
     },
     sql::planner::IdentNormalizer,
 };
 
+use super::positions::checked;
 use crate::context::StatementContext;
 
 const NO_STREAM: &str = "COPY with STDIN or STDOUT needs a PostgreSQL client; here, name a file in quotes, or use \
@@ -77,6 +78,11 @@ impl Copy {
         }
     }
 
+    /// The query of `COPY (…) TO`.
+    pub(super) fn query(&self) -> Option<&Query> {
+        if let What::Query(query) = &self.what { Some(query.as_ref()) } else { None }
+    }
+
     /// Reads `COPY { t [(columns)] | (query) } { FROM | TO } 'location' [STORED AS format] [[WITH | OPTIONS] (option value, …)]`,
     /// or with PostgreSQL's older form of options: `[WITH] CSV HEADER DELIMITER ';'`.
     ///
@@ -101,7 +107,11 @@ impl Copy {
         if from && matches!(what, What::Query(_)) {
             return Err(Error::invalid("COPY FROM needs a table: COPY t FROM 'location'"));
         }
-        let (files, style) = style::files_and_style(&location, options, from)?;
+        let (files, style) = checked(
+            &options,
+            |option| option.1,
+            |some| style::files_and_style(&location, some.iter().map(|option| option.0.clone()).collect(), from),
+        )?;
         Ok(Self { what, from, files, style, partition_by })
     }
 
@@ -119,7 +129,7 @@ struct Read {
     what: What,
     from: bool,
     location: String,
-    options: Vec<(String, String)>,
+    options: Vec<((String, String), Span)>,
     partition_by: Vec<String>,
 }
 
@@ -144,7 +154,8 @@ fn read(parser: &mut Parser<'_>) -> Result<Option<Read>, ParserError> {
     let location = parser.parse_literal_string()?;
     let (mut options, mut partition_by) = (Vec::new(), Vec::new());
     if parser.parse_keywords(&[Keyword::STORED, Keyword::AS]) {
-        options.push(("format".to_owned(), word(parser)?));
+        let span = parser.peek_token_ref().span;
+        options.push((("format".to_owned(), word(parser)?), span));
     }
     if parser.parse_keywords(&[Keyword::PARTITIONED, Keyword::BY]) {
         partition_by = column_names(parser)?;
@@ -152,18 +163,18 @@ fn read(parser: &mut Parser<'_>) -> Result<Option<Read>, ParserError> {
     let _ = parser.parse_keyword(Keyword::WITH) || parser.parse_keyword(Keyword::OPTIONS);
     if parser.consume_token(&Token::LParen) {
         while !parser.consume_token(&Token::RParen) {
-            let name = word(parser)?.to_lowercase();
+            let (span, name) = (parser.peek_token_ref().span, word(parser)?.to_lowercase());
             let _ = parser.consume_token(&Token::Eq);
             if name == "partition_by" {
                 partition_by = column_names(parser)?;
             } else if long_option_name(&name) == "csv_null"
                 && let Some(nulls) = list(parser)?
             {
-                options.extend(nulls.into_iter().map(|null| (SourceSpec::NULL_ITEM.to_owned(), null)));
+                options.extend(nulls.into_iter().map(|null| ((SourceSpec::NULL_ITEM.to_owned(), null), span)));
             } else {
                 let bare = matches!(parser.peek_token().token, Token::Comma | Token::RParen);
                 let value = if bare { "true".to_owned() } else { word(parser)? };
-                options.push((name, value));
+                options.push(((name, value), span));
             }
             if !parser.consume_token(&Token::Comma) {
                 parser.expect_token(&Token::RParen)?;
@@ -171,7 +182,8 @@ fn read(parser: &mut Parser<'_>) -> Result<Option<Read>, ParserError> {
             }
         }
     } else {
-        options.extend(unparenthesized(parser)?);
+        let span = parser.peek_token_ref().span;
+        options.extend(unparenthesized(parser)?.into_iter().map(|option| (option, span)));
     }
     let _ = parser.consume_token(&Token::SemiColon);
     parser.expect_token(&Token::EOF)?;

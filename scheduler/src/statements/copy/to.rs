@@ -9,7 +9,10 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::attempt::Attempt;
 use ancho_sql::{parse::parse_query, passes::of_query};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
-use datafusion::logical_expr::{LogicalPlan, sqlparser::ast::Query};
+use datafusion::logical_expr::{
+    LogicalPlan,
+    sqlparser::ast::{Expr, Query, SelectItem, SetExpr},
+};
 use futures::FutureExt;
 
 use super::{Copy, What, directory::NewDirectory, parquet_types, style};
@@ -20,10 +23,15 @@ impl StatementContext {
     pub(super) async fn copy_to(&self, copy: &Copy, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         let query = match &copy.what {
             What::Query(query) => query.clone(),
-            What::Table(name, columns) if columns.is_empty() => parse_query(&format!("SELECT * FROM {name}"))?,
             What::Table(name, columns) => {
-                let columns: Vec<String> = columns.iter().map(ToString::to_string).collect();
-                parse_query(&format!("SELECT {} FROM {name}", columns.join(", ")))?
+                let mut query = parse_query(&format!("SELECT * FROM {name}"))?;
+                if let SetExpr::Select(select) = query.body.as_mut()
+                    && !columns.is_empty()
+                {
+                    select.projection =
+                        columns.iter().cloned().map(Expr::Identifier).map(SelectItem::UnnamedExpr).collect();
+                }
+                query
             }
         };
         let (query, options) = (&query, &write_options(&copy.files)?);

@@ -14,11 +14,11 @@ use datafusion::{
     execution::SessionState,
     logical_expr::{
         Expr, LogicalPlan, Projection, cast, lit,
-        sqlparser::ast::{Expr as SqlExpr, ObjectName, Value},
+        sqlparser::ast::{Expr as SqlExpr, ObjectName, Spanned, Value},
     },
 };
 
-use super::merge::typed;
+use super::{merge::typed, splices::Splices};
 use crate::{
     statements::{
         constraints::{defaults, text},
@@ -89,7 +89,7 @@ pub(super) fn checked(
     insert: Option<Overriding>,
 ) -> Result<SqlExpr> {
     if !defaults::is_keyword(value) {
-        check_value(generation, column.name(), insert)?;
+        check_value(generation, column.name(), insert).map_err(|error| error.at(value.span()))?;
     }
     if refuses_null(generation, column.name(), insert) { not_null(column, value) } else { Ok(value.clone()) }
 }
@@ -100,9 +100,12 @@ pub(super) fn not_null(column: &Field, value: &SqlExpr) -> Result<SqlExpr> {
     if is_number || defaults::is_keyword(value) {
         return Ok(value.clone());
     }
-    let (check, to) = (identity_value::function(), column.data_type());
-    let value = typed(&text::to_sql(value), to);
-    text::parse(&format!("arrow_cast({}({value}, {}), '{to}')", check.name(), literal(column.name())))
+    let (check, to, mut splices) = (identity_value::function(), column.data_type(), Splices::default());
+    let value = typed(&splices.name(value.clone()), to);
+    let mut checked =
+        text::parse(&format!("arrow_cast({}({value}, {}), '{to}')", check.name(), literal(column.name())))?;
+    splices.fill(&mut checked);
+    Ok(checked)
 }
 
 /// `rows`, which has the table's columns, with that check of these columns.

@@ -19,9 +19,12 @@ use datafusion::{
     datasource::provider_as_source,
     logical_expr::{
         LogicalPlanBuilder,
-        sqlparser::ast::{
-            Expr as SqlExpr, FunctionArguments, Insert, ObjectName, OnConflictAction, OnInsert, Query, SetExpr,
-            SqliteOnConflict, Statement as Sql, TableObject, Value, Values, VisitorMut, With,
+        sqlparser::{
+            ast::{
+                Expr as SqlExpr, FunctionArguments, Insert, ObjectName, OnConflictAction, OnInsert, Query, SetExpr,
+                Spanned, SqliteOnConflict, Statement as Sql, TableObject, Value, Values, VisitorMut, With,
+            },
+            tokenizer::Span,
         },
     },
     sql::parser::Statement as DfStatement,
@@ -48,25 +51,26 @@ use crate::{
 pub(crate) fn check(insert: &Insert) -> Result<()> {
     let conflict_clauses =
         usize::from(insert.on.is_some()) + usize::from(insert.or.is_some()) + usize::from(insert.ignore);
+    let whole = |is_given: bool| is_given.then_some(insert.insert_token.0.span);
     check_clauses(
         "INSERT",
         &[
-            (insert.output.is_some(), "OUTPUT; write RETURNING; this form"),
+            (insert.output.as_ref().map(Spanned::span), "OUTPUT; write RETURNING; this form"),
             (
-                insert.on.as_ref().is_some_and(|on| !matches!(on, OnInsert::OnConflict(_))),
+                insert.on.as_ref().filter(|on| !matches!(on, OnInsert::OnConflict(_))).map(Spanned::span),
                 "ON DUPLICATE KEY; write ON CONFLICT; this form",
             ),
-            (insert.replace_into, "as REPLACE INTO; write INSERT OR REPLACE; this form"),
+            (whole(insert.replace_into), "as REPLACE INTO; write INSERT OR REPLACE; this form"),
             (
-                !matches!(insert.or, None | Some(SqliteOnConflict::Ignore | SqliteOnConflict::Replace)),
+                whole(!matches!(insert.or, None | Some(SqliteOnConflict::Ignore | SqliteOnConflict::Replace))),
                 "OR ABORT, FAIL or ROLLBACK",
             ),
             (
-                conflict_clauses + usize::from(insert.overwrite) > 1,
+                whole(conflict_clauses + usize::from(insert.overwrite) > 1),
                 "with more than one of OVERWRITE, OR and ON CONFLICT",
             ),
-            (insert.partitioned.is_some(), "PARTITION; rows find their partitions by their values; naming them"),
-            (!insert.assignments.is_empty(), "SET; write (columns) VALUES (values); this form"),
+            (whole(insert.partitioned.is_some()), "PARTITION; rows find their partitions by their values; naming them"),
+            (insert.assignments.first().map(Spanned::span), "SET; write (columns) VALUES (values); this form"),
         ],
     )
 }
@@ -207,10 +211,10 @@ fn is_simple(value: &SqlExpr) -> bool {
 pub(crate) async fn plan_apart(
     attempt: &Attempt,
     state: &ClusterState,
-    statement: &DfStatement,
+    written: &DfStatement,
     parameters: Option<&RecordBatch>,
 ) -> PlanResult<Apart> {
-    let mut statement = statement.clone();
+    let mut statement = written.clone();
     let misparsed = || Error::internal("an INSERT was parsed as something else");
     let DfStatement::Statement(sql) = &mut statement else { return Err(misparsed().into()) };
     let Sql::Insert(insert) = sql.as_mut() else { return Err(misparsed().into()) };
@@ -236,8 +240,8 @@ pub(crate) async fn plan_apart(
     let has_names = !listed.is_empty() || width < given.len();
     given.truncate(width);
     let named = if has_names { given.clone() } else { Vec::new() };
-    for (_, column) in given.iter().enumerate().filter(|(position, _)| !defaulted.contains(position)) {
-        check_value(&generation, column, Some(overriding))?;
+    for (position, column) in given.iter().enumerate().filter(|(position, _)| !defaulted.contains(position)) {
+        check_value(&generation, column, Some(overriding)).map_err(|error| error.at(given_value(written, position)))?;
     }
     if is_query {
         let unchecked = given.iter().filter(|column| refuses_null(&generation, column, Some(overriding)));
@@ -256,6 +260,15 @@ pub(crate) async fn plan_apart(
         alias,
         named,
     })
+}
+
+/// The first value other than `DEFAULT` at this position of the rows of an `INSERT`, or else their query.
+fn given_value(statement: &DfStatement, position: usize) -> Span {
+    let DfStatement::Statement(sql) = statement else { return Span::empty() };
+    let Sql::Insert(Insert { source: Some(source), .. }) = sql.as_ref() else { return Span::empty() };
+    let SetExpr::Values(list) = source.body.as_ref() else { return source.span() };
+    let mut values = list.rows.iter().filter_map(|row| row.content.get(position));
+    values.find(|value| !defaults::is_keyword(value)).map_or(Span::empty(), Spanned::span)
 }
 
 fn column_name(name: &ObjectName) -> Option<String> {

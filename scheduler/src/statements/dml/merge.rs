@@ -28,25 +28,27 @@ const SOURCE_COLUMN: &str = "__ancho_source";
 
 /// Refuses forms that are not offered.
 pub(super) fn check(merge: &Merge) -> Result<()> {
-    let has_output = matches!(merge.output, Some(OutputClause::Output { .. }));
-    check_clauses("MERGE", &[(has_output, "OUTPUT; write RETURNING; this form")])?;
+    let output = merge.output.as_ref().filter(|output| matches!(output, OutputClause::Output { .. }));
+    check_clauses("MERGE", &[(output.map(Spanned::span), "OUTPUT; write RETURNING; this form")])?;
     for MergeClause { clause_kind, action, .. } in &merge.clauses {
         let inserts = matches!(action, MergeAction::Insert(_));
         match clause_kind {
             MergeClauseKind::NotMatched | MergeClauseKind::NotMatchedByTarget if !inserts => {
-                return Err(Error::invalid(format!("WHEN {clause_kind} can only INSERT: there is no row to change")));
+                return Err(Error::invalid(format!("WHEN {clause_kind} can only INSERT: there is no row to change"))
+                    .at(action.span()));
             }
             MergeClauseKind::Matched | MergeClauseKind::NotMatchedBySource if inserts => {
-                return Err(Error::invalid(format!("WHEN {clause_kind} can only UPDATE or DELETE: the row is there")));
+                return Err(Error::invalid(format!("WHEN {clause_kind} can only UPDATE or DELETE: the row is there"))
+                    .at(action.span()));
             }
             _ => {}
         }
         let oracle = match action {
-            MergeAction::Insert(insert) => insert.insert_predicate.is_some(),
-            MergeAction::Update(update) => update.update_predicate.is_some() || update.delete_predicate.is_some(),
-            MergeAction::Delete { .. } => false,
+            MergeAction::Insert(insert) => insert.insert_predicate.as_ref(),
+            MergeAction::Update(update) => update.update_predicate.as_ref().or(update.delete_predicate.as_ref()),
+            MergeAction::Delete { .. } => None,
         };
-        check_clauses("MERGE", &[(oracle, "THEN … WHERE; write WHEN … AND")])?;
+        check_clauses("MERGE", &[(oracle.map(Spanned::span), "THEN … WHERE; write WHEN … AND")])?;
     }
     Ok(())
 }
@@ -82,7 +84,7 @@ pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
         kept.join(", "),
         columns.join(", "),
         quoted(CLAUSE_COLUMN),
-        source(merge)?,
+        source(merge).map_err(|error| error.at(merge.source.span()))?,
         join(merge),
         target.relation(),
         merge_keys::condition(merge, &target, table, &mut splices),
@@ -128,7 +130,7 @@ impl Clause {
         let (values, adds) = match &clause.action {
             action if does_nothing(action) => (Vec::new(), false),
             MergeAction::Update(update) => (assigned(&update.assignments, table)?, true),
-            MergeAction::Insert(insert) => (inserted(insert, table)?, true),
+            MergeAction::Insert(insert) => (inserted(insert, table).map_err(|error| error.at(insert.span()))?, true),
             MergeAction::Delete { .. } => (vec![None; table.schema.0.fields().len()], false),
         };
         let predicate = clause.predicate.clone().map(|predicate| splices.name(predicate));

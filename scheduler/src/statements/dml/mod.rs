@@ -210,21 +210,21 @@ fn unsupported(statement: &str, clause: &str) -> Error {
     Error::unsupported(format!("{statement} … {clause} is not offered"))
 }
 
-pub(super) fn check_clauses(statement: &str, clauses: &[(bool, &str)]) -> Result<()> {
-    match clauses.iter().find(|(given, _)| *given) {
-        Some((_, clause)) => Err(unsupported(statement, clause)),
-        None => Ok(()),
-    }
+/// Refuses the first clause that is given, which is one with a span.
+pub(super) fn check_clauses(statement: &str, clauses: &[(Option<Span>, &str)]) -> Result<()> {
+    clauses
+        .iter()
+        .try_for_each(|(given, clause)| given.map_or(Ok(()), |span| Err(unsupported(statement, clause).at(span))))
 }
 
 fn check_delete(delete: &Delete) -> Result<()> {
     check_clauses(
         "DELETE",
         &[
-            (!delete.tables.is_empty(), "of several tables"),
-            (delete.output.is_some(), "OUTPUT; write RETURNING; this form"),
-            (!delete.order_by.is_empty(), "ORDER BY"),
-            (delete.limit.is_some(), "LIMIT"),
+            (delete.tables.first().map(Spanned::span), "of several tables"),
+            (delete.output.as_ref().map(Spanned::span), "OUTPUT; write RETURNING; this form"),
+            (delete.order_by.first().map(Spanned::span), "ORDER BY"),
+            (delete.limit.as_ref().map(Spanned::span), "LIMIT"),
         ],
     )
 }
@@ -233,23 +233,24 @@ fn check_update(update: &Update) -> Result<()> {
     check_clauses(
         "UPDATE",
         &[
-            (update.or.is_some(), "OR"),
-            (update.output.is_some(), "OUTPUT; write RETURNING; this form"),
-            (!update.order_by.is_empty(), "ORDER BY"),
-            (update.limit.is_some(), "LIMIT"),
-            (!update.table.joins.is_empty(), "of a join"),
+            (update.or.is_some().then_some(update.update_token.0.span), "OR"),
+            (update.output.as_ref().map(Spanned::span), "OUTPUT; write RETURNING; this form"),
+            (update.order_by.first().map(Spanned::span), "ORDER BY"),
+            (update.limit.as_ref().map(Spanned::span), "LIMIT"),
+            (update.table.joins.first().map(Spanned::span), "of a join"),
         ],
     )
 }
 
 fn truncation(truncate: &Truncate) -> Result<Form> {
+    let whole = truncate.span();
     check_clauses(
         "TRUNCATE",
         &[
-            (truncate.partitions.is_some(), "PARTITION"),
-            (truncate.on_cluster.is_some(), "ON CLUSTER"),
-            (truncate.if_exists, "IF EXISTS"),
-            (truncate.table_names.is_empty(), "of no table"),
+            (truncate.partitions.is_some().then_some(whole), "PARTITION"),
+            (truncate.on_cluster.as_ref().map(|name| name.span), "ON CLUSTER"),
+            (truncate.if_exists.then_some(whole), "IF EXISTS"),
+            (truncate.table_names.is_empty().then_some(whole), "of no table"),
         ],
     )?;
     Ok(Form::Truncate {
@@ -263,7 +264,10 @@ fn delete_target(delete: &Delete) -> Result<&TableWithJoins> {
     let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
     match from.as_slice() {
         [only] if only.joins.is_empty() => Ok(only),
-        _ => Err(unsupported("DELETE", "of several tables; name one, and the others behind USING")),
+        _ => {
+            Err(unsupported("DELETE", "of several tables; name one, and the others behind USING")
+                .at(delete.from.span()))
+        }
     }
 }
 
@@ -354,7 +358,7 @@ fn assign(values: &mut [Option<SqlExpr>], name: &ObjectName, value: &SqlExpr, ta
         return Err(Error::unsupported(format!(
             "setting key column {name} is not supported for dataset {}, which writes to its source; use DELETE and INSERT",
             table.name
-        )));
+        )).at(name.span()));
     }
     let value = generated::checked(&table.generation()?, table.schema.0.field(index), value, None)?;
     let value = if defaults::is_keyword(&value) { defaults::of_column(table, index)? } else { value };

@@ -1,7 +1,10 @@
 //! Puts the expressions that a client wrote into a query that is built as text, so that they keep their positions.
 use std::ops::ControlFlow;
 
-use ancho_common::{error::Result, walk::walk_expressions_mut};
+use ancho_common::{
+    error::Result,
+    walk::{Walk, walk_expressions_mut},
+};
 use ancho_sql::{limits::admit_parsed, parse::parse_query};
 use datafusion::logical_expr::sqlparser::ast::{Expr, Query};
 
@@ -21,7 +24,15 @@ impl Splices {
     /// The query with each expression in the place of its name.
     pub(super) fn parse(self, sql: &str) -> Result<Box<Query>> {
         let mut query = parse_query(sql)?;
-        let _: ControlFlow<()> = walk_expressions_mut(query.as_mut(), |part| {
+        self.fill(query.as_mut());
+        // The copies count towards the limits.
+        admit_parsed(&mut query)?;
+        Ok(query)
+    }
+
+    /// Puts each expression in the place of its name.
+    pub(super) fn fill(&self, node: &mut impl Walk) {
+        let _: ControlFlow<()> = walk_expressions_mut(node, |part| {
             if let Expr::Identifier(name) = &*part
                 && name.quote_style.is_none()
                 && let Some(at) = name.value.strip_prefix(PREFIX).and_then(|at| at.parse::<usize>().ok())
@@ -31,8 +42,5 @@ impl Splices {
             }
             ControlFlow::Continue(())
         });
-        // The copies count towards the limits.
-        admit_parsed(&mut query)?;
-        Ok(query)
     }
 }

@@ -10,7 +10,8 @@ use ancho_control::state::{Table, TableName};
 use ancho_planner::catalog::{CATALOG, object_name, rows_schema};
 use ancho_sql::parse::parse_query;
 use datafusion::logical_expr::sqlparser::ast::{
-    Expr as SqlExpr, Ident, Query, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, TableAlias, TableFactor,
+    Expr as SqlExpr, Ident, Query, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Spanned, TableAlias,
+    TableFactor,
 };
 
 use super::{folded, quoted};
@@ -27,7 +28,9 @@ impl<'a> Target<'a> {
     /// The name of a table that stands where only one can.
     pub(super) fn name(relation: &TableFactor) -> Result<TableName> {
         let TableFactor::Table { name, .. } = relation else {
-            return Err(Error::invalid(format!("{relation} is not a table, so its rows cannot be changed")));
+            return Err(
+                Error::invalid(format!("{relation} is not a table, so its rows cannot be changed")).at(relation.span())
+            );
         };
         object_name(name)
     }
@@ -37,10 +40,9 @@ impl<'a> Target<'a> {
             TableFactor::Table { alias: Some(TableAlias { name, columns, .. }), .. } if columns.is_empty() => {
                 quoted(&folded(name))
             }
-            TableFactor::Table { alias: Some(_), .. } => {
-                return Err(Error::unsupported(
-                    "new names for the columns of the table that is changed are not offered",
-                ));
+            TableFactor::Table { alias: Some(alias), .. } => {
+                let text = "new names for the columns of the table that is changed are not offered";
+                return Err(Error::unsupported(text).at(alias.name.span));
             }
             _ => quoted(&table.name.table),
         };

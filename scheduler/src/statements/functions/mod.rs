@@ -1,5 +1,6 @@
 //! `CREATE FUNCTION` and `DROP FUNCTION`. The binder puts a function's body in the place of each call.
 pub(super) mod parse;
+mod places;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -20,7 +21,7 @@ use ancho_control::{
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{
-    functions::{FunctionName, bind_calls, body, is_built_in},
+    functions::{FunctionName, bind_calls, body, is_built_in, locate},
     names::Names,
     scope::Scope,
     views::ViewQuery,
@@ -28,7 +29,8 @@ use ancho_planner::catalog::{
 use datafusion::logical_expr::LogicalPlan;
 use futures::{FutureExt, future::BoxFuture};
 
-use super::statement::Statement;
+use self::places::Places;
+use super::{positions::MAX_PARTS, statement::Statement};
 use crate::{context::StatementContext, write::asked_by};
 
 /// A search path on which nothing is found.
@@ -40,6 +42,7 @@ pub enum FunctionStatement {
     Create {
         function: Function,
         or_replace: bool,
+        places: Box<Places>,
     },
     Drop {
         targets: Vec<Target>,
@@ -67,7 +70,7 @@ impl FunctionStatement {
     /// The functions of `state` that it may replace or drop.
     pub(crate) fn displaced(&self, state: &ClusterState) -> Vec<Signature> {
         match self {
-            Self::Create { function, or_replace } => Vec::from_iter(or_replace.then(|| function.signature())),
+            Self::Create { function, or_replace, .. } => Vec::from_iter(or_replace.then(|| function.signature())),
             Self::Drop { targets, .. } => {
                 targets.iter().flat_map(|target| target.candidates(state)).map(|own| own.signature()).collect()
             }
@@ -81,8 +84,8 @@ impl FunctionStatement {
             // Its names may mean other functions than when it was admitted.
             engine.authorize(&Statement::Function(Box::new(self.clone())), &state)?;
             let change = match self {
-                Self::Create { function, or_replace } => {
-                    caller.unless_gone(creation(engine, &state, function.clone(), *or_replace).boxed()).await?
+                Self::Create { function, or_replace, places } => {
+                    caller.unless_gone(creation(engine, &state, function.clone(), *or_replace, places).boxed()).await?
                 }
                 Self::Drop { targets, if_exists, cascade } => {
                     let mut functions = BTreeSet::new();
@@ -156,15 +159,22 @@ async fn creation(
     state: &Arc<ClusterState>,
     mut function: Function,
     or_replace: bool,
+    places: &Places,
 ) -> Result<FunctionChange> {
-    function.bindings = bind_calls(&mut body(&function.sql)?, state, &engine.scope());
+    let mut written = body(&function.sql, true).map_err(|error| places.of_body(error, &function.sql))?;
+    function.bindings = bind_calls(&mut written, state, &engine.scope());
     function.owner = engine.owner_of(&function.name)?;
     let mut types = Vec::from_iter(function.parameters.iter().map(|parameter| parameter.data_type.sql.clone()));
     let arguments = Vec::from_iter((0..types.len()).map(|at| format!("p{at}"))).join(", ");
     types.push(function.returns.sql.clone());
-    let found = oids(engine, state, &function, &types).await?;
+    let found = oids(engine, state, &function, &types).await;
+    if found.is_err() {
+        for at in 0..types.len().min(MAX_PARTS) {
+            oids(engine, state, &function, &types[at..=at]).await.map_err(|error| error.at(places.types[at]))?;
+        }
+    }
     let declared = function.parameters.iter_mut().map(|parameter| &mut parameter.data_type);
-    for (data_type, oid) in declared.chain([&mut function.returns]).zip(found) {
+    for (data_type, oid) in declared.chain([&mut function.returns]).zip(found?) {
         data_type.oid = oid;
     }
     let TableName { schema, table: name } = &function.name;
@@ -180,8 +190,10 @@ async fn creation(
     let after = applied(state, &change)?;
     // The body must need no search path, and no form of the binder may take the bare name.
     for (query, path) in [(&qualified, NO_SCHEMA), (&bare, schema.as_str())] {
-        let checked = planned(engine, &after, &function, query, path).await;
-        checked.map_err(|error| error.context(&format!("function {}", function.name)))?;
+        if let Err(error) = planned(engine, &after, &function, query, path).await {
+            let error = locate(engine.announcing(&after)?.session(), &function, error);
+            return Err(places.of_body(error, &function.sql).context(&format!("function {}", function.name)));
+        }
     }
     Ok(change)
 }

@@ -1,9 +1,9 @@
 //! Reads `CREATE FUNCTION` and `DROP FUNCTION`.
 use ancho_common::{
     dialect::{SqlDialect, folded},
-    error::{Condition, Error, Result},
+    error::{Condition, Culprit, Error, Result},
     limits::too_large,
-    sql_text::{Text, Verb, significant},
+    sql_text::{Text, Verb, position_of, significant},
 };
 use ancho_control::state::functions::{
     Bindings, Function, FunctionType, MAX_FUNCTION_BYTES, Parameter, Volatility, bad_function,
@@ -18,11 +18,11 @@ use datafusion::{
     logical_expr::sqlparser::{
         ast::{DataType, ExactNumberInfo},
         parser::{Parser, ParserError},
-        tokenizer::Token,
+        tokenizer::{Span, Token},
     },
 };
 
-use super::{FunctionStatement, Target};
+use super::{FunctionStatement, Target, places::Places};
 
 #[rustfmt::skip]
 const PSEUDO_TYPES: [&str; 8] = [
@@ -48,11 +48,11 @@ pub(in crate::statements) fn statement(text: &Text, names: &Names<'_>) -> Result
         return after_keywords(text, |parser| drop_functions(parser, &scope));
     }
     let (head, returned) = split_at_return(text);
-    after_keywords(&Text::new(head), |parser| create(parser, returned, names))
+    after_keywords(&Text::new(head), |parser| create(parser, text, returned, names))
 }
 
-/// The statement before `RETURN`, and the expression after it as written.
-fn split_at_return(sql: &str) -> (&str, Option<&str>) {
+/// The statement before `RETURN`, and the expression after it as written, with its byte offset.
+fn split_at_return(sql: &str) -> (&str, Option<(&str, usize)>) {
     let (mut depth, mut is_past_parameters) = (0, false);
     let mut tokens = significant(sql).skip_while(|token| {
         depth += i32::from(token.is("(")) - i32::from(token.is(")"));
@@ -61,7 +61,9 @@ fn split_at_return(sql: &str) -> (&str, Option<&str>) {
     });
     let Some(word) = tokens.next() else { return (sql, None) };
     let last = tokens.filter(|token| !token.is(";")).last().unwrap_or(word);
-    (&sql[..word.start], Some(sql[word.start + word.text.len()..last.start + last.text.len()].trim_start()))
+    let end = last.start + last.text.len();
+    let value = sql[word.start + word.text.len()..end].trim_start();
+    (&sql[..word.start], Some((value, end - value.len())))
 }
 
 fn unreadable(error: ParserError) -> Error {
@@ -76,7 +78,12 @@ fn unsupported(what: &str) -> Error {
     Error::unsupported(format!("a function with {what} is not supported"))
 }
 
-fn create(parser: &mut Parser<'_>, returned: Option<&str>, names: &Names<'_>) -> Result<FunctionStatement> {
+fn create(
+    parser: &mut Parser<'_>,
+    text: &Text,
+    returned: Option<(&str, usize)>,
+    names: &Names<'_>,
+) -> Result<FunctionStatement> {
     let or_replace = takes(parser, "OR REPLACE");
     expect(parser, "FUNCTION").map_err(syntax)?;
     if takes(parser, "IF NOT EXISTS") {
@@ -84,35 +91,44 @@ fn create(parser: &mut Parser<'_>, returned: Option<&str>, names: &Names<'_>) ->
     }
     let mut name = parser.parse_object_name(false).map_err(unreadable)?;
     names.created(&mut name, false)?;
-    let parameters = parameters(parser)?;
-    let Options { returns, language, volatility, is_strict, body } = options(parser)?;
-    let sql = match (body, returned) {
-        (None, Some("")) => return Err(syntax("RETURN needs an expression")),
-        (None, Some(value)) => format!("SELECT {value}"),
+    let listed = parameters(parser).map_err(|error| error.at(parser.get_current_token().span))?;
+    let (parameters, mut types): (Vec<_>, Vec<_>) = listed.into_iter().unzip();
+    let Options { returns, language, volatility, is_strict, body } =
+        options(parser, text).map_err(|error| error.at(parser.get_current_token().span))?;
+    let (sql, start, length) = match (body, returned) {
+        (None, Some(("", _))) => return Err(syntax("RETURN needs an expression")),
+        (None, Some((value, start))) => (format!("SELECT {value}"), start, value.len()),
         (Some(_), None) if language.is_none() => return Err(bad_function("a function with AS needs LANGUAGE SQL")),
-        (Some(query), None) => query,
+        (Some((query, start)), None) => (query.clone(), start, query.len()),
         _ => return Err(bad_function("a function has one body: write RETURN and an expression")),
     };
+    let (returns, span) = returns.ok_or_else(|| bad_function("a function needs RETURNS and a type"))?;
+    types.push(span);
     let function = Function {
         name: object_name(&name)?,
         parameters,
-        returns: returns.ok_or_else(|| bad_function("a function needs RETURNS and a type"))?,
+        returns,
         volatility: volatility.unwrap_or(Volatility::Volatile),
         is_strict: is_strict.unwrap_or(false),
         sql: SqlDialect::parsing().view(sql),
         bindings: Bindings::new(),
         owner: None,
     };
-    Ok(FunctionStatement::Create { function, or_replace })
+    Ok(FunctionStatement::Create {
+        function,
+        or_replace,
+        places: Box::new(Places { statement: text.clone(), types, start, length }),
+    })
 }
 
 #[derive(Default)]
 struct Options {
-    returns: Option<FunctionType>,
+    returns: Option<(FunctionType, Span)>,
     language: Option<()>,
     volatility: Option<Volatility>,
     is_strict: Option<bool>,
-    body: Option<String>,
+    /// With its byte offset.
+    body: Option<(String, usize)>,
 }
 
 fn once<T>(option: &mut Option<T>, value: T) -> Result<()> {
@@ -120,7 +136,7 @@ fn once<T>(option: &mut Option<T>, value: T) -> Result<()> {
 }
 
 /// Reads up to the end of the statement.
-fn options(parser: &mut Parser<'_>) -> Result<Options> {
+fn options(parser: &mut Parser<'_>, sql: &str) -> Result<Options> {
     let volatilities =
         [("IMMUTABLE", Volatility::Immutable), ("STABLE", Volatility::Stable), ("VOLATILE", Volatility::Volatile)];
     let mut options = Options::default();
@@ -132,7 +148,8 @@ fn options(parser: &mut Parser<'_>) -> Result<Options> {
         } else if takes(parser, "RETURNS SETOF") || takes(parser, "RETURNS TABLE") {
             return Err(unsupported("RETURNS SETOF or TABLE"));
         } else if takes(parser, "RETURNS") {
-            once(&mut options.returns, function_type(parser.parse_data_type().map_err(unreadable)?)?)?;
+            let span = parser.peek_token_ref().span;
+            once(&mut options.returns, (function_type(parser.parse_data_type().map_err(unreadable)?)?, span))?;
         } else if let Some((_, volatility)) = volatilities.into_iter().find(|(word, _)| takes(parser, word)) {
             once(&mut options.volatility, volatility)?;
         } else if takes(parser, "LANGUAGE") {
@@ -142,12 +159,17 @@ fn options(parser: &mut Parser<'_>) -> Result<Options> {
             }
             once(&mut options.language, ())?;
         } else if takes(parser, "AS") {
-            let body = match parser.next_token().token {
-                Token::DollarQuotedString(string) => string.value,
-                Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => text,
+            let quoted = parser.next_token();
+            let (body, opening) = match quoted.token {
+                Token::DollarQuotedString(string) => (string.value, 2 + string.tag.map_or(0, |tag| tag.len())),
+                Token::SingleQuotedString(text) => (text, 1),
+                Token::EscapedStringLiteral(text) => (text, 2),
                 other => return Err(syntax(format!("AS needs the body in quotes, not {other}"))),
             };
-            once(&mut options.body, body)?;
+            let [line, column] =
+                [quoted.span.start.line, quoted.span.start.column].map(|count| usize::try_from(count).unwrap_or(0));
+            let start = position_of(sql, Culprit::Token(line, column, None)).unwrap_or(0);
+            once(&mut options.body, (body, start + opening))?;
         } else if takes(parser, "COST") {
             parser.parse_number_value().map_err(unreadable)?;
             note("COST");
@@ -156,12 +178,12 @@ fn options(parser: &mut Parser<'_>) -> Result<Options> {
         } else if let Some(option) = REFUSED.into_iter().find(|words| takes(parser, words)) {
             return Err(unsupported(option));
         } else if !takes(parser, "SECURITY INVOKER") && !takes(parser, "EXTERNAL SECURITY INVOKER") {
-            return end(parser).map(|()| options).map_err(syntax);
+            return end(parser).map(|()| options).map_err(|why| syntax(why).at(parser.peek_token_ref().span));
         }
     }
 }
 
-fn parameters(parser: &mut Parser<'_>) -> Result<Vec<Parameter>> {
+fn parameters(parser: &mut Parser<'_>) -> Result<Vec<(Parameter, Span)>> {
     parser.expect_token(&Token::LParen).map_err(unreadable)?;
     let mut all = Vec::new();
     while !parser.consume_token(&Token::RParen) {
@@ -173,14 +195,15 @@ fn parameters(parser: &mut Parser<'_>) -> Result<Vec<Parameter>> {
     Ok(all)
 }
 
-/// `[IN] [name] [IN] type`
-fn parameter(parser: &mut Parser<'_>) -> Result<Parameter> {
+/// `[IN] [name] [IN] type`, and where the type begins.
+fn parameter(parser: &mut Parser<'_>) -> Result<(Parameter, Span)> {
     let mut name = None;
     loop {
         takes(parser, "IN");
         if let Some(mode) = ["OUT", "INOUT", "VARIADIC"].into_iter().find(|mode| takes(parser, mode)) {
             return Err(unsupported(&format!("a parameter that is {mode}")));
         }
+        let span = parser.peek_token_ref().span;
         // Only what follows tells a type from a name.
         let last_type = parser.maybe_parse(|parser| {
             let data_type = parser.parse_data_type()?;
@@ -193,7 +216,7 @@ fn parameter(parser: &mut Parser<'_>) -> Result<Parameter> {
             }
         });
         match last_type.map_err(unreadable)? {
-            Some(Some(data_type)) => return Ok(Parameter { name, data_type: function_type(data_type)? }),
+            Some(Some(data_type)) => return Ok((Parameter { name, data_type: function_type(data_type)? }, span)),
             Some(None) => return Err(unsupported("a default for a parameter")),
             None if name.is_none() => name = Some(folded(&parser.parse_identifier().map_err(unreadable)?)),
             None => return Err(syntax("write each parameter as [name] type")),
@@ -224,7 +247,7 @@ fn drop_functions(parser: &mut Parser<'_>, scope: &Scope) -> Result<FunctionStat
     while targets.is_empty() || parser.consume_token(&Token::Comma) {
         let name = FunctionName::of(&parser.parse_object_name(false).map_err(unreadable)?, scope)?;
         let listed = (parser.peek_token().token == Token::LParen).then(|| parameters(parser)).transpose()?;
-        let types = listed.map(|all| all.into_iter().map(|parameter| parameter.data_type.sql).collect());
+        let types = listed.map(|all| all.into_iter().map(|(parameter, _)| parameter.data_type.sql).collect());
         targets.push(Target { name, types });
     }
     let cascade = !takes(parser, "RESTRICT") && takes(parser, "CASCADE");

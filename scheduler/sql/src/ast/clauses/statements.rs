@@ -10,7 +10,7 @@ use datafusion::{
         AlterColumnOperation, AlterTableOperation, Assignment, AssignmentTarget, ColumnOption,
         ConstraintCharacteristics, DeferrableInitial, FromTable, Ident, IndexColumn, MergeAction, ObjectName,
         ObjectNamePart, ObjectType, OnConflictAction, OnInsert, OrderByOptions, PrimaryKeyConstraint,
-        ShowStatementFilter, Statement, TableConstraint, TableFactor, TableObject,
+        ShowStatementFilter, Spanned, Statement, TableConstraint, TableFactor, TableObject,
     },
     sql::parser::Statement as DfStatement,
 };
@@ -142,7 +142,8 @@ fn of_primary_key(key: &PrimaryKeyConstraint) {
 /// Returns the names that the changed table goes by.
 fn of_target(target: &TableFactor) -> Result<Vec<String>> {
     let TableFactor::Table { name, alias, args, .. } = target else { return Ok(Vec::new()) };
-    refuse(&[(args.is_some(), "changing the rows of a table function or of an earlier version")])?;
+    refuse(&[(args.is_some(), "changing the rows of a table function or of an earlier version")])
+        .map_err(|error| error.at(name.span()))?;
     Ok(names_of(name, alias.as_ref().map(|alias| &alias.name)))
 }
 
@@ -162,7 +163,8 @@ fn of_column(column: &ObjectName, target: &[String]) -> Result<()> {
     if qualifier(column).is_none_or(|table| target.contains(&table)) {
         return Ok(());
     }
-    Err(Error::unsupported(format!("setting {column} is not supported; name a whole column of the changed table")))
+    let text = format!("setting {column} is not supported; name a whole column of the changed table");
+    Err(Error::unsupported(text).at(column.span()))
 }
 
 /// The part of a name before the last.

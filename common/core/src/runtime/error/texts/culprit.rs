@@ -1,5 +1,7 @@
 //! The part of a statement that an error is about. The released [`Error`] has no field for it, so it is
 //! read from the message, here alone.
+use datafusion::logical_expr::sqlparser::tokenizer::Span;
+
 use crate::runtime::error::{Condition, Error, ErrorKind};
 
 /// What an error points at.
@@ -24,6 +26,30 @@ impl Error {
         token(&self.message).or_else(|| self.unresolved_name().map(Culprit::Name))
     }
 
+    /// Whether it points at a token, or at the end of the statement.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_position(&self) -> bool {
+        matches!(self.culprit(), Some(Culprit::Token(..) | Culprit::End))
+    }
+
+    /// The same error at the start of `span`, if it is about the statement's text and has no position yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn at(mut self, span: Span) -> Self {
+        let is_in_text = match self.kind {
+            ErrorKind::Invalid | ErrorKind::Unsupported | ErrorKind::OutOfRange => true,
+            // A missing table has no condition. It must read like one that authorization hides.
+            ErrorKind::NotFound | ErrorKind::AlreadyExists => self.condition.is_some(),
+            _ => false,
+        };
+        if is_in_text && !self.has_position() {
+            // An empty span has no text.
+            self.message.push_str(&span.start.to_string());
+        }
+        self
+    }
+
     /// The same error at another line and column, or at none.
     #[doc(hidden)]
     #[must_use]
@@ -42,17 +68,6 @@ impl Error {
     #[doc(hidden)]
     #[must_use]
     pub fn unresolved_name(&self) -> Option<&str> {
-        self.name_in(&self.message)
-    }
-
-    /// That name after a [`context`](Self::context), as in `CHECK (a > 0): column a does not exist here`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn unresolved_name_in_context(&self) -> Option<&str> {
-        self.message.match_indices(": ").find_map(|(at, separator)| self.name_in(&self.message[at + separator.len()..]))
-    }
-
-    fn name_in<'a>(&self, cause: &'a str) -> Option<&'a str> {
         let (start, end) = match (self.condition, self.kind) {
             (_, ErrorKind::Invalid) if self.sqlstate() == ErrorKind::NotFound.sqlstate() => {
                 ("column ", " does not exist here")
@@ -64,7 +79,7 @@ impl Error {
             (None, ErrorKind::NotFound) => ("table ", " does not exist"),
             _ => return None,
         };
-        Some(cause.strip_prefix(start)?.split_once(end)?.0)
+        Some(self.message.strip_prefix(start)?.split_once(end)?.0)
     }
 }
 
@@ -73,7 +88,7 @@ fn token(message: &str) -> Option<Culprit<'_>> {
     let (before, place) = message.rsplit_once(" at Line: ")?;
     let (line, rest) = place.split_once(", Column: ")?;
     let column = rest.split(|c: char| !c.is_ascii_digit()).next()?;
-    let found = before.split_once(", found: ").map(|(_, found)| found);
+    let found = before.split_once(", found: ").map(|(_, found)| found).filter(|found| *found != "EOF");
     Some(Culprit::Token(line.parse().ok()?, column.parse().ok()?, found))
 }
 
@@ -88,6 +103,7 @@ mod tests {
         for (error, culprit) in [
             (syntax("expected: x, found: ) at Line: 1, Column: 8"), Some(Culprit::Token(1, 8, Some(")")))),
             (syntax("expected: x, found: EOF"), Some(Culprit::End)),
+            (syntax("expected: x, found: EOF at Line: 1, Column: 8"), Some(Culprit::Token(1, 8, None))),
             (mismatch, Some(Culprit::Token(2, 31, None))),
             (Error::unsupported("no at Line: 2, Column: 31; write a join"), Some(Culprit::Token(2, 31, None))),
             (Error::not_found("table t does not exist"), Some(Culprit::Name("t"))),
