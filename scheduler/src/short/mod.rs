@@ -6,10 +6,12 @@
 //! * `lookup` – rows by key, maintained aggregates, and constants
 //! * `insert`, `group` – rows of `VALUES`, and their shared commits
 //! * `change` – `UPDATE` and `DELETE` by primary key
+//! * `template` – what the templates of look-ups and changes share
 mod change;
 mod group;
 mod insert;
 mod lookup;
+mod template;
 
 use std::{sync::Arc, time::Duration};
 

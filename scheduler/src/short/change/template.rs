@@ -1,5 +1,5 @@
 //! What the ordinary planner makes of the shape of an `UPDATE` or `DELETE`.
-use std::{ops::Range, sync::Arc};
+use std::sync::Arc;
 
 use ancho_common::{
     error::Result,
@@ -18,10 +18,12 @@ use arrow::datatypes::SchemaRef;
 use crate::{
     context::StatementContext,
     permit::Need,
-    short::{Examined, Runner},
+    short::{
+        Examined, Runner,
+        template::{Parameters, Restricted},
+    },
     statements::{
         dml::{Change, Planned, with_typed_parameters},
-        prepare::parameter_schema,
         statement::Statement,
     },
     write::fitted_to,
@@ -32,17 +34,17 @@ pub(super) struct Template {
     pub(super) table: TableName,
     pub(super) form: WriteForm,
     pub(super) plan: ChangePlan,
-    /// Those of the statement, then its literals, then one item of a list of literals.
+    /// The types of its [`Parameters`].
     pub(super) parameters: SchemaRef,
     /// Whether new rows are checked or completed, which plans and runs queries.
     pub(super) has_constraints: bool,
     needs: Vec<Need>,
 }
 
-/// The parameters of a parameterized text.
-struct Parameters {
-    count: usize,
-    listed: Range<usize>,
+impl Restricted for Template {
+    fn needs(&self) -> &[Need] {
+        &self.needs
+    }
 }
 
 impl Template {
@@ -56,12 +58,10 @@ impl Template {
         if runner.engine.node().state().cluster_version() < ClusterVersion::V4 {
             return Ok(None);
         }
-        let listed = shape.list.as_ref().map_or(0..0, |list| list.parameters.clone());
-        let parameters = Parameters { count: listed.end.max(shape.placeholders + shape.literals.len()), listed };
-        let found = runner.template(context, shape, move |engine, text, state| async move {
+        let found = runner.permitted_template(context, shape, |engine, text, parameters, state| async move {
             Box::pin(examine(&engine, &text, parameters, &state)).await
         });
-        Ok(found.await?.filter(|(found, state)| StatementContext::permits(context, &found.needs, state)))
+        found.await
     }
 }
 
@@ -91,19 +91,16 @@ async fn plan(
     engine: &StatementContext,
     attempt: &Attempt,
     (change, table): (&Change, &Arc<Table>),
-    Parameters { count, listed }: Parameters,
+    given: Parameters,
     needs: Vec<Need>,
 ) -> Option<Template> {
     let Planned::Changes(form, query) = change.plan(table).ok()? else { return None };
     let statement = of_query(query).ok()?;
     let query = attempt.logical(statement, None).await.ok()?;
     let query = with_typed_parameters(query, table).ok()?;
-    let parameters = parameter_schema(&query).ok()?;
-    // Proves that the parser saw each literal where the shape did.
-    let are_numbered =
-        parameters.fields().iter().map(|field| field.name().clone()).eq((1..=count).map(|n| format!("${n}")));
+    let parameters = given.types_in(&query)?;
     // The casts to the table's columns depend on types that only values settle.
-    if !are_numbered || may_change(&query).ok()? {
+    if may_change(&query).ok()? {
         return None;
     }
     let adds_rows = form != WriteForm::Deletes;
@@ -112,7 +109,7 @@ async fn plan(
         false => query.clone(),
     };
     let rows = fitted_to(rows, table, form).ok()?;
-    let plan = ChangePlan::of(attempt.session(), (&query, rows), (parameters.as_ref(), listed), table)?;
+    let plan = ChangePlan::of(attempt.session(), (&query, rows), (parameters.as_ref(), given.listed), table)?;
     let has_constraints = adds_rows && (table.generates() || !table.constraints().ok()?.named.is_empty());
     Some(Template { table: table.name.clone(), form, plan, parameters, has_constraints, needs })
 }

@@ -26,8 +26,11 @@ use datafusion::{
 use crate::{
     context::StatementContext,
     permit::Need,
-    short::{Examined, Runner},
-    statements::{prepare::parameter_schema, statement::Statement},
+    short::{
+        Examined, Runner,
+        template::{Parameters, Restricted},
+    },
+    statements::statement::Statement,
 };
 
 #[derive(Debug)]
@@ -38,15 +41,14 @@ pub(super) struct Template {
     /// The types of the statement's own placeholders.
     pub(super) wanted: SchemaRef,
     needs: Vec<Need>,
-    /// The types of those, then of its literals.
+    /// The types of all its [`Parameters`].
     parameters: SchemaRef,
 }
 
-/// How many parameters of a parameterized text are placeholders of the client, and how many there are in all.
-#[derive(Clone, Copy)]
-struct Counts {
-    placeholders: usize,
-    all: usize,
+impl Restricted for Template {
+    fn needs(&self) -> &[Need] {
+        &self.needs
+    }
 }
 
 /// What a shape may turn out to be.
@@ -63,14 +65,11 @@ impl Template {
         context: &RequestContext,
         shape: &Shape,
     ) -> Result<Option<(Arc<Self>, Arc<ClusterState>)>> {
-        let counts = Counts { placeholders: shape.placeholders, all: shape.placeholders + shape.literals.len() };
         let kind = if shape.aggregated.is_some() { Kind::Aggregate } else { Kind::Lookup };
-        let found = runner.template(context, shape, move |engine, text, state| async move {
-            Ok(examine(&engine, &text, (kind, counts), &state).await)
+        let found = runner.permitted_template(context, shape, move |engine, text, parameters, state| async move {
+            Ok(examine(&engine, &text, (kind, parameters), &state).await)
         });
-        Ok(found
-            .await?
-            .filter(|(found, state)| found.suits(state) && StatementContext::permits(context, &found.needs, state)))
+        Ok(found.await?.filter(|(found, state)| found.suits(state)))
     }
 
     fn suits(&self, state: &ClusterState) -> bool {
@@ -115,7 +114,7 @@ impl Template {
 async fn examine(
     engine: &StatementContext,
     text: &str,
-    (kind, counts): (Kind, Counts),
+    (kind, given): (Kind, Parameters),
     state: &Arc<ClusterState>,
 ) -> Option<Examined<Template>> {
     let Ok(parsed) = engine.parse(&Text::new(text), state) else { return Some((Basis::default(), None)) };
@@ -129,10 +128,10 @@ async fn examine(
     let table = match basis.tables(state)[..] {
         [] => None,
         [table] if kind == Kind::Lookup && has_keys(table) => Some(table),
-        [table] if kind == Kind::Aggregate && has_aggregates(table) && counts.all == 0 => Some(table),
+        [table] if kind == Kind::Aggregate && has_aggregates(table) && given.count == 0 => Some(table),
         _ => return Some((basis, None)),
     };
-    let template = plan(engine, statement, (kind, counts, needs), state, table).await;
+    let template = plan(engine, statement, (kind, given, needs), state, table).await;
     Some((basis, template))
 }
 
@@ -145,22 +144,18 @@ fn names(statement: &DfStatement) -> Option<Vec<TableName>> {
 async fn plan(
     engine: &StatementContext,
     statement: DfStatement,
-    (kind, counts, needs): (Kind, Counts, Vec<Need>),
+    (kind, given, needs): (Kind, Parameters, Vec<Need>),
     state: &Arc<ClusterState>,
     table: Option<&Arc<Table>>,
 ) -> Option<Template> {
     let attempt = engine.attempt(state, PlanOptions::default()).ok()?;
     let unbound = attempt.logical_for(statement, None, true).await.ok()?;
-    let parameters = parameter_schema(&unbound).ok()?;
-    // Proves that the parser saw each literal where the shape did.
-    if !parameters.fields().iter().map(|field| field.name().clone()).eq((1..=counts.all).map(|n| format!("${n}"))) {
-        return None;
-    }
+    let parameters = given.types_in(&unbound)?;
     let plan = match kind {
         Kind::Lookup => LookupPlan::of(attempt.session(), unbound.clone(), &parameters, table)?,
         Kind::Aggregate => Box::pin(LookupPlan::of_aggregate(attempt.session(), unbound.clone(), table?)).await?,
     };
-    let wanted = Arc::new(Schema::new(parameters.fields()[..counts.placeholders].to_vec()));
+    let wanted = Arc::new(Schema::new(parameters.fields()[..given.placeholders].to_vec()));
     let schema = with_origins(attempt.announced(&unbound).ok()?, &unbound, attempt.session(), None);
     Some(Template { plan, schema, wanted, needs, parameters })
 }
