@@ -125,9 +125,8 @@ fn changes_by_key_do_what_the_ordinary_path_does() {
             client.update("SET dialect = 'postgresql'").await?;
         }
         paths.check("UPDATE @.t SET n = n - 3, price = 2.5, note = 'x' WHERE k = 60", None, Ok(1), SHORT).await?;
-        // This dialect widens both sides of a decimal sum with a parameter.
-        paths.check("UPDATE @.t SET price = price + 1.5 WHERE k = 60", None, Ok(1), ORDINARY).await?;
-        for table in ["t", "c", "u"] {
+        sums_of_decimals(&paths).await?;
+        for table in ["t", "c", "u", "d"] {
             let (a, b) = (format!("SELECT * FROM a.{table}"), format!("SELECT * FROM b.{table}"));
             assert_eq!(lines(&paths.short, &a).await?, lines(&paths.short, &b).await?);
         }
@@ -156,6 +155,36 @@ async fn lists_and_parameters(paths: &Paths<'_>) -> Result<()> {
     // More keys than another look-up may have, in a text that is too long for other shapes.
     let keys: Vec<String> = (500..4500).map(|key| key.to_string()).collect();
     paths.check(&format!("DELETE FROM @.t WHERE k IN ({})", keys.join(", ")), None, Ok(1500), SHORT).await
+}
+
+/// In PostgreSQL's dialect.
+async fn sums_of_decimals(paths: &Paths<'_>) -> Result<()> {
+    for sql in [
+        "CREATE TABLE @.d (k INT PRIMARY KEY, wide DECIMAL(38, 2), amount NUMERIC)",
+        "INSERT INTO @.d VALUES (1, 1, 1), (2, NULL, NULL)",
+        "INSERT INTO @.d (k, wide) VALUES (3, 999999999999999999999999999999999990.00)",
+    ] {
+        for schema in ["a", "b"] {
+            paths.ordinary.update(&sql.replace('@', schema)).await.context(sql)?;
+        }
+    }
+    for (sql, expected, is_short) in [
+        ("UPDATE @.t SET price = price + 1.5 WHERE k = 60", Ok(1), SHORT),
+        ("UPDATE @.t SET price = price - 3 WHERE k = 61", Ok(1), SHORT),
+        ("UPDATE @.t SET price = price + 0.005 WHERE k = 62", Ok(1), ORDINARY),
+        ("UPDATE @.t SET price = price + 9999.99 WHERE k = 63", Err("22003"), ORDINARY),
+        ("UPDATE @.d SET wide = wide + 9.99 WHERE k IN (1, 2, 3)", Ok(3), SHORT),
+        ("UPDATE @.d SET wide = wide + 0.01 WHERE k IN (1, 2, 3)", Err("22003"), ORDINARY),
+        ("UPDATE @.d SET amount = amount - 0.125 WHERE k = 1", Ok(1), SHORT),
+    ] {
+        paths.check(sql, None, expected, is_short).await?;
+    }
+    let prices = lines(&paths.short, "SELECT k, price FROM a.t WHERE k IN (61, 62, 63)").await?;
+    assert_eq!(prices, ["61 -0.50", "62 2.51", "63 2.50"]);
+    let wide = lines(&paths.short, "SELECT k, wide FROM a.d").await?;
+    assert_eq!(wide, ["1 10.99", "2 NULL", "3 999999999999999999999999999999999999.99"]);
+    assert_eq!(lines(&paths.short, "SELECT k FROM a.d WHERE amount = 0.875").await?, ["1"]);
+    Ok(())
 }
 
 async fn a_request_is_applied_once(paths: &Paths<'_>) -> Result<()> {

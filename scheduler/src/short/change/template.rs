@@ -13,7 +13,8 @@ use ancho_planner::{
     attempt::Attempt, catalog::federation::writable, lookup::ChangePlan, options::PlanOptions, reuse::basis::Basis,
 };
 use ancho_sql::{dialect::assign_columns, logical::result_types::may_change, passes::of_query};
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, SchemaRef};
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Projection};
 
 use crate::{
     context::StatementContext,
@@ -97,7 +98,7 @@ async fn plan(
     let Planned::Changes(form, query) = change.plan(table).ok()? else { return None };
     let statement = of_query(query).ok()?;
     let query = attempt.logical(statement, None).await.ok()?;
-    let query = with_typed_parameters(query, table).ok()?;
+    let query = with_typed_summands(with_typed_parameters(query, table).ok()?, table, given.placeholders)?;
     let parameters = given.types_in(&query)?;
     // The casts to the table's columns depend on types that only values settle.
     if may_change(&query).ok()? {
@@ -112,4 +113,26 @@ async fn plan(
     let plan = ChangePlan::of(attempt.session(), (&query, rows), (parameters.as_ref(), given.listed), table)?;
     let has_constraints = adds_rows && (table.generates() || !table.constraints().ok()?.named.is_empty());
     Some(Template { table: table.name.clone(), form, plan, parameters, has_constraints, needs })
+}
+
+/// Gives a literal that is added to a decimal column, or taken from it, the digits of that column.
+///
+/// PostgreSQL's dialect makes a parameter there a `NUMERIC`. A literal is none: with more places than its column, the sum
+/// could overflow where that of a `NUMERIC` does not.
+fn with_typed_summands(query: LogicalPlan, table: &Table, placeholders: usize) -> Option<LogicalPlan> {
+    let LogicalPlan::Projection(Projection { expr: mut values, input, .. }) = query else { return None };
+    for (value, column) in values.iter_mut().zip(table.schema.0.fields().iter()) {
+        if let DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale) = column.data_type()
+            && let Expr::Alias(alias) = value
+            && let Expr::BinaryExpr(BinaryExpr { op: Operator::Plus | Operator::Minus, right, .. }) =
+                alias.expr.as_mut()
+            && let Expr::Placeholder(summand) = right.as_mut()
+            && summand.id.strip_prefix('$')?.parse::<usize>().ok()? > placeholders
+        {
+            let precision = DECIMAL128_MAX_PRECISION.min(*precision);
+            let digits = (scale.unsigned_abs() <= precision).then_some(DataType::Decimal128(precision, *scale))?;
+            summand.field = Some(Arc::new(Field::new("", digits, true)));
+        }
+    }
+    Projection::try_new(values, input).ok().map(LogicalPlan::Projection)
 }
