@@ -6,12 +6,13 @@
 //! * `lookup` – rows by key, maintained aggregates, and constants
 //! * `insert`, `group` – rows of `VALUES`, and their shared commits
 //! * `change` – `UPDATE` and `DELETE` by primary key
-//! * `template` – what the templates of look-ups and changes share
+//! * `template`, `values` – what the templates of look-ups and changes share, and what a statement puts into them
 mod change;
 mod group;
 mod insert;
 mod lookup;
 mod template;
+mod values;
 
 use std::{sync::Arc, time::Duration};
 

@@ -9,7 +9,12 @@ use ancho_integration::{
     run, turns,
 };
 use anyhow::{Context, ensure};
-use arrow::array::{ArrayRef, BinaryArray, BooleanArray, Float64Array, Int64Array, RecordBatch, Time64NanosecondArray};
+use arrow::{
+    array::{
+        ArrayRef, BinaryArray, BooleanArray, Float64Array, Int64Array, ListArray, RecordBatch, Time64NanosecondArray,
+    },
+    datatypes::Int32Type,
+};
 use arrow_flight::sql::client::FlightSqlServiceClient;
 use futures::TryStreamExt;
 use tonic::transport::Endpoint;
@@ -174,8 +179,7 @@ fn look_ups_give_what_the_ordinary_path_gives() {
             paths.check_fails(sql).await?;
         }
         bound_values(&paths).await?;
-        let many: Vec<String> = (2..200).map(|key| key.to_string()).collect();
-        paths.check(&format!("SELECT k FROM t WHERE k IN ({})", many.join(", ")), "2 3", SHORT).await?;
+        long_lists(&paths).await?;
         over_http(&cluster).await?;
         explain_and_transactions(&paths).await?;
         time_zones(&paths).await?;
@@ -204,6 +208,39 @@ async fn bound_values(paths: &Paths<'_>) -> anyhow::Result<()> {
     for (table, absent_and_stored) in keys {
         let found = paths.bound(&format!("SELECT v FROM {table} WHERE k = ?"), absent_and_stored).await?;
         ensure!(found == ("1".to_owned(), 1.0), "{table}: {found:?}");
+    }
+    Ok(())
+}
+
+/// `@` stands for items that no row has.
+async fn long_lists(paths: &Paths<'_>) -> anyhow::Result<()> {
+    let items = |count: i32, item: fn(i32) -> String| (100..100 + count).map(item).collect::<Vec<_>>().join(", ");
+    let (numbers, many) = (items(100, |n| n.to_string()), items(1500, |n| n.to_string()));
+    let (texts, rows) = (items(100, |n| format!("'{n}'")), items(100, |n| format!("('x', {n})")));
+    let uuids = items(100, |n| format!("'00000000-0000-0000-0000-000000000{n}'"));
+    for (sql, absent, expected, is_short) in [
+        ("SELECT k FROM t WHERE k IN (2, @, 3, 2, 5)", &numbers, "2 3", SHORT),
+        ("SELECT k FROM t WHERE k = ANY(ARRAY[2, @, 3, 2])", &numbers, "2 3", SHORT),
+        ("SELECT k FROM t WHERE k IN (2, @, NULL, 3, 2)", &numbers, "2 3", SHORT),
+        ("SELECT k FROM t WHERE k IN (1, 2, 3, -4, @) ORDER BY k DESC LIMIT 2 OFFSET 1", &numbers, "1 2", SHORT),
+        ("SELECT k, k = 1 FROM t WHERE k IN (1, 2, 3, @) AND v <> 'a'", &numbers, "2,false", SHORT),
+        ("SELECT k FROM t WHERE k IN (1, 2, @) OR k = 1", &numbers, "1 2", SHORT),
+        ("SELECT k FROM t WHERE n IN (10, @, 10)", &numbers, "1 2", SHORT),
+        ("SELECT v FROM c WHERE a IN ('y', @, 'x') AND b = 1", &texts, "11 21", SHORT),
+        ("SELECT v FROM c WHERE (a, b) IN (('y', 1), @, ('y', 2), ('y', 1))", &rows, "21", SHORT),
+        ("SELECT v FROM k4 WHERE k IN (@, 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11')", &uuids, "1", SHORT),
+        ("SELECT k FROM t WHERE k = 1 AND NOT k IN (2, @)", &numbers, "1", ORDINARY),
+        ("SELECT k FROM t WHERE k = 1 AND v IN (@, 'a')", &texts, "1", ORDINARY),
+        ("SELECT k FROM t WHERE k IN (2, @, 4294967297)", &numbers, "2", ORDINARY),
+        ("SELECT k FROM t WHERE k IN (2, @, 3, 2)", &many, "2 3", ORDINARY),
+    ] {
+        paths.check(&sql.replace('@', absent), expected, is_short).await?;
+    }
+    paths.check_fails(&format!("SELECT v FROM k4 WHERE k IN ({uuids}, 'no UUID')")).await?;
+    for (last, statements) in [(Some(2), 1.0), (None, 0.0)] {
+        let list = ListArray::from_iter_primitive::<Int32Type, _, _>([Some(vec![Some(2), Some(99), Some(1), last])]);
+        let found = paths.bound("SELECT v FROM t WHERE k = ANY(?) ORDER BY k", Arc::new(list)).await?;
+        ensure!(found == ("a B".to_owned(), statements), "{last:?}: {found:?}");
     }
     Ok(())
 }

@@ -1,7 +1,4 @@
 //! The rows that an `UPDATE` or `DELETE` changes, as a look-up by primary key that also returns row IDs.
-//!
-//! Some parameters may stand for one item of a list. They may only occur in the keys, so that the rows of the list are
-//! those of its items together.
 use std::{ops::Range, sync::Arc};
 
 use ancho_common::{
@@ -24,8 +21,8 @@ use datafusion::{
 
 use super::{
     KeyedScan, LookupPlan, Steps,
-    keys::Value,
-    parameters::{are_only_compared, as_uuid, position},
+    list::{Listed, count_keys},
+    parameters::{are_only_compared, position},
 };
 use crate::{
     catalog::reads_outside_state,
@@ -44,7 +41,7 @@ pub struct ChangePlan {
     uuids: Vec<usize>,
     /// The parameters that are a column's new value, or are added to it.
     assigned: Vec<usize>,
-    listed: Range<usize>,
+    listed: Listed,
     max_keys: usize,
 }
 
@@ -84,10 +81,7 @@ impl ChangePlan {
         }
         let LookupPlan { scan, steps, uuids, .. } = LookupPlan::compile(session, fitted, parameters, Some(table))?;
         let scan = scan.filter(KeyedScan::is_unique)?;
-        let is_in_keys = |at: usize| scan.keys.iter().flatten().any(|value| value.parameter() == Some(at));
-        if !listed.clone().all(|at| is_in_keys(at) && !steps.read(at)) {
-            return None;
-        }
+        let listed = Listed::of(listed, &scan, &steps)?;
         // The rows of an update pass through the scheduler with all their columns.
         let is_update = projection.expr.len() > ancho_common::row_ids::COLUMNS;
         let max_keys = if is_update { MAX_KEYS } else { MAX_ROW_IDS };
@@ -98,30 +92,13 @@ impl ChangePlan {
     /// the keys are too many, and for values that the ordinary path is to judge.
     #[must_use]
     pub fn keys(&self, values: &[ScalarValue], items: &[Vec<ScalarValue>]) -> Option<ChangedKeys> {
-        let items_of = |at: usize| items.get(at.checked_sub(self.listed.start)?);
-        let count = items.first().map_or(1, Vec::len);
-        let is_uuid = |at: &usize| match items_of(*at) {
-            Some(items) => items.iter().all(|item| as_uuid(item).is_some()),
-            None => as_uuid(&values[*at]).is_some(),
-        };
-        if self.scan.keys.first()?.len() * count > self.max_keys
+        if count_keys(&self.scan, items) > self.max_keys
             || values.iter().enumerate().any(|(at, value)| value.is_null() && !self.assigned.contains(&at))
-            || !self.uuids.iter().all(is_uuid)
+            || !self.listed.are_uuids(&self.uuids, values, items)
         {
             return None;
         }
-        let array = |column: &Vec<Value>| {
-            let mut all: Vec<ScalarValue> = Vec::with_capacity(column.len() * count);
-            for value in column {
-                match value.parameter().and_then(items_of) {
-                    Some(items) if matches!(value, Value::Uuid(_)) => all.extend(items.iter().filter_map(as_uuid)),
-                    Some(items) => all.extend_from_slice(items),
-                    None => all.extend(std::iter::repeat_n(value.of(values), count)),
-                }
-            }
-            ScalarValue::iter_to_array(all).ok()
-        };
-        self.scan.keys.iter().map(array).collect::<Option<_>>().map(ChangedKeys)
+        self.listed.keys(&self.scan, values, items).map(ChangedKeys)
     }
 
     /// The partitions that may hold one of the keys or get it, each with its keys.

@@ -136,7 +136,16 @@ impl KeyedScan {
             [only] => only.of(values).to_array(),
             several => ScalarValue::iter_to_array(several.iter().map(|value| value.of(values))),
         });
-        let mut parts = self.route(table, &keys.collect::<datafusion::error::Result<Vec<ArrayRef>>>()?)?;
+        self.route_to_written(table, &keys.collect::<datafusion::error::Result<Vec<ArrayRef>>>()?)
+    }
+
+    /// As [`route`](Self::route), without the partitions that never held rows.
+    pub(super) fn route_to_written<'a>(
+        &self,
+        table: &'a Table,
+        keys: &[ArrayRef],
+    ) -> Result<Vec<(&'a Partition, Vec<ArrayRef>)>> {
+        let mut parts = self.route(table, keys)?;
         parts.retain(|(partition, _)| partition.version > 0);
         Ok(parts)
     }

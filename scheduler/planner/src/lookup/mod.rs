@@ -5,20 +5,22 @@
 //!
 //! * `parameters` – where parameters may stand
 //! * `keys` – the keys that a filter fixes, and their partitions
+//! * `list` – the parameters that stand for the items of a list of keys
 //! * `aggregate` – the states of a maintained aggregate, and how they are merged
 //! * `steps` – what is done to the rows that were found
 //! * `change` – the same plan for the rows of an `UPDATE` or `DELETE`
 mod aggregate;
 mod change;
 mod keys;
+mod list;
 pub(crate) mod parameters;
 mod steps;
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
-use ancho_common::workarounds::floats::canonicalize_keys;
-use ancho_control::state::Table;
-use arrow::datatypes::Schema;
+use ancho_common::{lookup::MAX_KEYS, workarounds::floats::canonicalize_keys};
+use ancho_control::state::{Partition, Table};
+use arrow::{array::ArrayRef, datatypes::Schema};
 use datafusion::{
     common::ScalarValue,
     execution::SessionState,
@@ -27,6 +29,7 @@ use datafusion::{
 
 #[doc(hidden)]
 pub use self::change::{ChangePlan, ChangedKeys};
+use self::list::{Listed, count_keys};
 pub use self::{
     aggregate::{MaintainedScan, has_aggregates},
     keys::{KeyedScan, has_keys},
@@ -48,6 +51,7 @@ pub struct LookupPlan {
     pub steps: Steps,
     /// The parameters that are cast to `UUID`.
     uuids: Vec<usize>,
+    listed: Listed,
 }
 
 impl LookupPlan {
@@ -96,7 +100,7 @@ impl LookupPlan {
         for node in above.into_iter().rev() {
             steps.add(session, node, parameters)?;
         }
-        Some(Self { scan, aggregate: None, steps, uuids })
+        Some(Self { scan, aggregate: None, steps, uuids, listed: Listed::default() })
     }
 
     /// The same for an aggregate over all rows of `table`, in a plan without parameters.
@@ -116,13 +120,49 @@ impl LookupPlan {
             steps.add(session, node, &parameters)?;
         }
         let aggregate = MaintainedScan::of(session, above[at], table).await?;
-        Some(Self { scan: None, aggregate: Some(aggregate), steps, uuids: Vec::new() })
+        Some(Self { scan: None, aggregate: Some(aggregate), steps, uuids: Vec::new(), listed: Listed::default() })
     }
 
     /// False for values with which a statement fails even if it finds no row.
     #[must_use]
     pub fn accepts(&self, values: &[ScalarValue]) -> bool {
-        self.uuids.iter().all(|position| values.get(*position).and_then(parameters::as_uuid).is_some())
+        self.accepts_list(values, &[])
+    }
+
+    /// The same plan, in which these parameters stand for one item of a list. `None` unless they only fix its keys.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_list(self, listed: Range<usize>) -> Option<Self> {
+        if listed.is_empty() {
+            return Some(self);
+        }
+        let listed = Listed::of(listed, self.scan.as_ref()?, &self.steps)?;
+        Some(Self { listed, ..self })
+    }
+
+    /// As [`accepts`](Self::accepts), and false for too many keys. `items` has all values of each listed parameter, none
+    /// of them NULL.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn accepts_list(&self, values: &[ScalarValue], items: &[Vec<ScalarValue>]) -> bool {
+        self.scan.as_ref().is_none_or(|scan| count_keys(scan, items) <= MAX_KEYS)
+            && self.listed.are_uuids(&self.uuids, values, items)
+    }
+
+    /// As [`KeyedScan::split`], for the keys of all items.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn split<'a>(
+        &self,
+        table: &'a Table,
+        values: &[ScalarValue],
+        items: &[Vec<ScalarValue>],
+    ) -> Option<Vec<(&'a Partition, Vec<ArrayRef>)>> {
+        let scan = self.scan.as_ref()?;
+        match items {
+            [] => scan.split(table, values).ok(),
+            _ => scan.route_to_written(table, &self.listed.keys(scan, values, items)?).ok(),
+        }
     }
 }
 

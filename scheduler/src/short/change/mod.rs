@@ -4,9 +4,7 @@
 //! It tries once. After a conflict or any other failure before the commit, the ordinary path runs the statement.
 //!
 //! * `template` – what the planner makes of a shape
-//! * `values` – what a statement puts into it
 mod template;
-mod values;
 
 use std::sync::Arc;
 
@@ -37,10 +35,11 @@ use arrow::{
 use datafusion::common::ScalarValue;
 use futures::FutureExt;
 
-use self::{template::Template, values::Values};
+use self::template::Template;
 use super::{
     Runner,
     lookup::{Lookups, MAX_LIGHT_BYTES, declined, target},
+    values::Values,
 };
 use crate::{
     context::Engine,

@@ -14,11 +14,10 @@ use arrow::{
     compute::concat_batches,
     datatypes::Schema,
 };
-use datafusion::common::ScalarValue;
 use futures::future::join_all;
 
 use super::{owners::Owners, template::Template};
-use crate::short::Runner;
+use crate::short::{Runner, values::Values};
 
 /// Bound rows whose look-ups are sent together.
 const ROWS_AT_ONCE: usize = 64;
@@ -44,7 +43,7 @@ struct Call<'a> {
 
 impl<'a> Run<'a> {
     /// The results for each row of values, in their order.
-    pub(super) async fn rows(&self, mut values: Vec<Vec<ScalarValue>>) -> Option<Vec<RecordBatch>> {
+    pub(super) async fn rows(&self, mut values: Vec<Values>) -> Option<Vec<RecordBatch>> {
         let (mut batches, mut bytes) = (Vec::new(), 0);
         while !values.is_empty() {
             if bytes > MAX_HELD_BYTES {
@@ -67,7 +66,7 @@ impl<'a> Run<'a> {
     }
 
     /// What the owners answer for each row of values.
-    async fn fetch(&self, values: &[Vec<ScalarValue>]) -> Option<Vec<Vec<GetResult>>> {
+    async fn fetch(&self, values: &[Values]) -> Option<Vec<Vec<GetResult>>> {
         let mut found = vec![Vec::new(); values.len()];
         let Some(scan) = &self.template.plan.scan else { return Some(found) };
         for (row, result) in ask(self.owners, self.lookups(scan, values)?).await? {
@@ -77,10 +76,10 @@ impl<'a> Run<'a> {
     }
 
     /// Each look-up with its owner and its row of values.
-    fn lookups(&self, scan: &KeyedScan, values: &[Vec<ScalarValue>]) -> Option<Vec<(&'a Executor, usize, GetLookup)>> {
+    fn lookups(&self, scan: &KeyedScan, values: &[Values]) -> Option<Vec<(&'a Executor, usize, GetLookup)>> {
         let (table, mut lookups) = (self.state.tables.get(&scan.table)?, Vec::new());
         for (row, values) in values.iter().enumerate() {
-            for (partition, keys) in scan.split(table, values).ok()? {
+            for (partition, keys) in self.template.plan.split(table, &values.all, &values.items)? {
                 lookups.push((self.reader(partition)?, row, scan.shape.request(target(partition), &keys).ok()?));
             }
         }
@@ -133,7 +132,7 @@ pub(crate) fn target(partition: &Partition) -> Target {
 }
 
 /// The results for rows of values as at most one batch.
-fn finish(template: &Template, values: &[Vec<ScalarValue>], found: &[Vec<GetResult>]) -> Option<Vec<RecordBatch>> {
+fn finish(template: &Template, values: &[Values], found: &[Vec<GetResult>]) -> Option<Vec<RecordBatch>> {
     let mut results = Vec::new();
     for (values, found) in values.iter().zip(found) {
         let inputs = match &template.plan.scan {
@@ -144,7 +143,7 @@ fn finish(template: &Template, values: &[Vec<ScalarValue>], found: &[Vec<GetResu
             }
         };
         for rows in joined(inputs)? {
-            results.extend(declined(template.plan.steps.run(rows, values).map_err(Into::into))?);
+            results.extend(declined(template.plan.steps.run(rows, &values.all).map_err(Into::into))?);
         }
     }
     joined(results)

@@ -3,10 +3,10 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::Result,
-    sql_text::{Shape, Text},
+    sql_text::{List, Shape, Text},
 };
 use ancho_control::state::{ClusterState, Table, TableName};
-use ancho_frontend::request::RequestContext;
+use ancho_frontend::{request::RequestContext, split::encoded_bytes};
 use ancho_planner::{
     catalog::postgres::with_origins,
     catalog::table_name,
@@ -23,12 +23,14 @@ use datafusion::{
     sql::{parser::Statement as DfStatement, resolve::resolve_table_references},
 };
 
+use super::MAX_LIGHT_BYTES;
 use crate::{
     context::StatementContext,
     permit::Need,
     short::{
         Examined, Runner,
         template::{Parameters, Restricted},
+        values::Values,
     },
     statements::statement::Statement,
 };
@@ -76,37 +78,40 @@ impl Template {
         self.plan.scan.as_ref().is_none_or(|scan| state.tables.get(&scan.table).is_some_and(|table| scan.suits(table)))
     }
 
-    /// The values of the literals, if each is exactly one of its parameter's type.
-    fn literals(&self, shape: &Shape) -> Option<Vec<ScalarValue>> {
-        let types = self.parameters.fields().iter().skip(shape.placeholders);
-        shape.literals.iter().zip(types).map(|(literal, field)| literal.exactly(field.data_type())).collect()
-    }
-
     /// Whether it announces a statement as the ordinary path would, which may refuse other values even before they run.
     pub(super) fn announces(&self, shape: &Shape, bound: Option<&RecordBatch>) -> bool {
         match bound {
-            None if shape.placeholders > 0 => self.literals(shape).is_some(),
+            // It has the type of an item, not that of the list.
+            _ if shape.list.as_ref().is_some_and(List::is_bound) => false,
+            None if shape.placeholders > 0 => Values::of_literals(shape, &self.parameters).is_some(),
             _ => self.values(shape, bound).is_some_and(|rows| rows.len() == 1),
         }
     }
 
     /// The values of all parameters, for each bound row. `None` for NULL, and for a value of another type.
-    pub(super) fn values(&self, shape: &Shape, bound: Option<&RecordBatch>) -> Option<Vec<Vec<ScalarValue>>> {
-        let literals = self.literals(shape)?;
+    pub(super) fn values(&self, shape: &Shape, bound: Option<&RecordBatch>) -> Option<Vec<Values>> {
+        let literals = Values::of_literals(shape, &self.parameters)?;
+        let is_accepted = |values: &Values| {
+            !values.all.iter().any(ScalarValue::is_null) && self.plan.accepts_list(&values.all, &values.items)
+        };
         let Some(bound) = bound else {
-            return (shape.placeholders == 0 && self.plan.accepts(&literals)).then(|| vec![literals]);
+            return (shape.placeholders == 0 && is_accepted(&literals)).then(|| vec![literals]);
         };
         let given = bound.schema_ref().fields().iter().map(|field| field.data_type());
-        if !given.eq(self.wanted.fields().iter().map(|field| field.data_type())) {
+        let fits = match shape.list {
+            None => given.eq(self.wanted.fields().iter().map(|field| field.data_type())),
+            // The items are converted on a network thread.
+            Some(_) => {
+                bound.num_columns() == shape.placeholders
+                    && bound.num_rows() == 1
+                    && encoded_bytes(bound) <= MAX_LIGHT_BYTES
+            }
+        };
+        if !fits {
             return None;
         }
-        let row = |row: usize| {
-            let values = bound.columns().iter().map(|column| ScalarValue::try_from_array(column, row).ok());
-            let values = values.map(|value| value.filter(|value| !value.is_null()));
-            let values = values.chain(literals.iter().cloned().map(Some)).collect::<Option<Vec<_>>>();
-            values.filter(|values| self.plan.accepts(values))
-        };
-        (0..bound.num_rows()).map(row).collect()
+        let of_row = |row: usize| literals.after_row(shape, (bound, row), &self.parameters).filter(is_accepted);
+        (0..bound.num_rows()).map(of_row).collect()
     }
 }
 
@@ -152,7 +157,9 @@ async fn plan(
     let unbound = attempt.logical_for(statement, None, true).await.ok()?;
     let parameters = given.types_in(&unbound)?;
     let plan = match kind {
-        Kind::Lookup => LookupPlan::of(attempt.session(), unbound.clone(), &parameters, table)?,
+        Kind::Lookup => {
+            LookupPlan::of(attempt.session(), unbound.clone(), &parameters, table)?.with_list(given.listed)?
+        }
         Kind::Aggregate => Box::pin(LookupPlan::of_aggregate(attempt.session(), unbound.clone(), table?)).await?,
     };
     let wanted = Arc::new(Schema::new(parameters.fields()[..given.placeholders].to_vec()));

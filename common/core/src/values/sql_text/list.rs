@@ -1,11 +1,13 @@
-//! The list of keys of an `UPDATE` or `DELETE`. A [shape](super::Shape) has one item in its place, so that one template
-//! serves lists of any length.
+//! The list of keys of a `SELECT`, `UPDATE` or `DELETE`. A [shape](super::Shape) has one item in its place, so that one
+//! template serves lists of any length.
 use std::ops::Range;
 
 use super::{Kind, Literal, Token, shape::literal, text::MAX_SHORT_BYTES};
 
 /// The items of an `IN` list of up to so many stay separate parameters, which any column can be compared with.
 const MAX_SEPARATE_ITEMS: usize = 8;
+/// The same for the lists and arrays of a query, which more often filter other columns.
+const MAX_SEPARATE_IN_QUERY: usize = 64;
 
 /// `IN (1, 2, …)`, `IN ((1, 'a'), …)`, `= ANY(ARRAY[1, 2, …])` or `= ANY($1)`.
 #[derive(Debug, Clone)]
@@ -40,6 +42,11 @@ impl List {
         };
         let place = operator.start..tokens[reader.at - 1].end();
         Some((Self { parameters, literals: reader.literals, is_array, place }, reader.at - at))
+    }
+
+    /// Whether a query's shape has one item in its place.
+    pub(super) fn is_lifted_in_query(&self) -> bool {
+        self.is_bound() || self.literals.len() > MAX_SEPARATE_IN_QUERY * self.parameters.len()
     }
 
     /// Whether the client binds it.
@@ -180,6 +187,16 @@ mod tests {
         assert_ne!(shape("k = ANY($1)").unwrap().key, of(9).unwrap().key);
         assert!(of(100_000).is_none());
         assert!(shape(&format!("k IN ({}) AND v = '{}'", numbers(9), "x".repeat(MAX_SHORT_BYTES))).is_none());
+    }
+
+    #[test]
+    fn a_query_keeps_more_items_separate() {
+        let of = |list: String| Text::new(&format!("SELECT v FROM t WHERE k {list} LIMIT 3")).shape().cloned().unwrap();
+        let listed = |count| of(format!("IN ({})", numbers(count)));
+        assert_eq!(listed(65).key, listed(2000).key);
+        assert_eq!(listed(65).parameterized(), "SELECT v FROM t WHERE k  IN ($1) LIMIT 3");
+        assert!(listed(64).list.is_none() && of("= ANY(ARRAY[1, 2])".to_owned()).list.is_none());
+        assert!(of("= ANY($1)".to_owned()).list.unwrap().is_bound());
     }
 
     #[test]

@@ -19,7 +19,7 @@ pub struct Shape {
     pub verb: Verb,
     /// In the order of the text: what `SET` assigns or adds, what `WHERE` compares with, or the cells of `VALUES`.
     pub literals: Vec<Literal>,
-    /// The first list of an `UPDATE` or `DELETE` that may be one of keys. Its literals are not among the others.
+    /// The first list of the `WHERE` that may be one of keys. Its literals are not among the others.
     pub list: Option<List>,
     /// The highest `$n` of the text.
     pub placeholders: usize,
@@ -45,10 +45,10 @@ impl Shape {
             if before.is_some_and(|before| before.end() < token.start) {
                 key.push(' ');
             }
-            if is_change(verb)
-                && position.clause == Clause::Where
+            if position.clause == Clause::Where
                 && list.is_none()
                 && let Some((found, length)) = List::at(sql, tokens, at)
+                && (is_change(verb) || found.is_lifted_in_query())
             {
                 at += length;
                 key.push_str(&found.key());

@@ -18,22 +18,34 @@ pub(super) struct Values {
 impl Values {
     /// `bound` has one row, with a value for each placeholder.
     pub(super) fn of(shape: &Shape, bound: Option<&RecordBatch>, parameters: &Schema) -> Option<Self> {
+        let literals = Self::of_literals(shape, parameters)?;
+        match bound {
+            Some(bound) => literals.after_row(shape, (bound, 0), parameters),
+            None => Some(literals),
+        }
+    }
+
+    /// The values of a bound row, and then these, which are those of the literals.
+    pub(super) fn after_row(
+        &self,
+        shape: &Shape,
+        (bound, row): (&RecordBatch, usize),
+        parameters: &Schema,
+    ) -> Option<Self> {
         let (mut all, mut items) = (Vec::with_capacity(parameters.fields().len()), Vec::new());
-        let columns = bound.map(RecordBatch::columns).unwrap_or_default();
-        for (at, (column, field)) in columns.iter().zip(parameters.fields().iter()).enumerate() {
+        for (at, (column, field)) in bound.columns().iter().zip(parameters.fields().iter()).enumerate() {
             if shape.list.as_ref().is_some_and(|list| list.parameters.contains(&at)) {
-                let elements = elements(column, field.data_type())?;
+                let elements = elements(column, row, field.data_type())?;
                 all.push(elements.first()?.clone());
                 items.push(elements);
             } else if column.data_type() == field.data_type() {
-                all.push(ScalarValue::try_from_array(column, 0).ok()?);
+                all.push(ScalarValue::try_from_array(column, row).ok()?);
             } else {
                 return None;
             }
         }
-        let literals = Self::of_literals(shape, parameters)?;
-        all.extend(literals.all);
-        items.extend(literals.items);
+        all.extend_from_slice(&self.all);
+        items.extend_from_slice(&self.items);
         Some(Self { all, items })
     }
 
@@ -62,9 +74,9 @@ fn column_of(list: &List, index: usize, wanted: &DataType) -> Option<Vec<ScalarV
     list.literals.iter().skip(index).step_by(list.parameters.len()).map(|literal| literal.exactly(wanted)).collect()
 }
 
-/// The elements of the list in the first row. None of them is NULL.
-fn elements(lists: &ArrayRef, wanted: &DataType) -> Option<Vec<ScalarValue>> {
-    let given = lists.as_list_opt::<i32>().filter(|lists| lists.is_valid(0))?.value(0);
+/// The elements of the list in a row. None of them is NULL.
+fn elements(lists: &ArrayRef, row: usize, wanted: &DataType) -> Option<Vec<ScalarValue>> {
+    let given = lists.as_list_opt::<i32>().filter(|lists| lists.is_valid(row))?.value(row);
     let from = given.data_type();
     let is_alike =
         from == wanted || (from.is_integer() && wanted.is_integer()) || (from.is_string() && wanted.is_string());
