@@ -1,5 +1,6 @@
 //! Plans of a cluster of two executors: where rows are shuffled, where they need not be, and what the guard refuses.
 mod full;
+mod long_lists;
 
 use std::{collections::BTreeMap, sync::Arc};
 

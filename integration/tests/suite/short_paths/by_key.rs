@@ -121,6 +121,7 @@ fn changes_by_key_do_what_the_ordinary_path_does() {
             paths.check(sql, None, expected, is_short).await?;
         }
         lists_and_parameters(&paths).await?;
+        long_lists_in_a_transaction(&paths.ordinary).await?;
         for client in [&paths.short, &paths.ordinary] {
             client.update("SET dialect = 'postgresql'").await?;
         }
@@ -155,6 +156,34 @@ async fn lists_and_parameters(paths: &Paths<'_>) -> Result<()> {
     // More keys than another look-up may have, in a text that is too long for other shapes.
     let keys: Vec<String> = (500..4500).map(|key| key.to_string()).collect();
     paths.check(&format!("DELETE FROM @.t WHERE k IN ({})", keys.join(", ")), None, Ok(1500), SHORT).await
+}
+
+/// The ordinary path sets the items of these lists aside while it plans.
+async fn long_lists_in_a_transaction(client: &Client) -> Result<()> {
+    let list = |item: fn(i32) -> String| (100..300).chain(100..110).map(item).collect::<Vec<_>>().join(", ");
+    let (numbers, texts) = (list(|n| n.to_string()), list(|n| format!("'{n}'")));
+    let uuids = list(|n| format!("'00000000-0000-0000-0000-000000000{n}'"));
+    let transaction = client.begin().await?;
+    for (rows, expected) in [
+        (format!("b.t WHERE k IN ({numbers}, NULL, -1)"), "200"),
+        (format!("b.t WHERE k = ANY(ARRAY[{numbers}])"), "200"),
+        (format!("b.t WHERE k >= 100 AND k NOT IN ({numbers})"), "200"),
+        (format!("b.t WHERE k NOT IN ({numbers}, NULL)"), "0"),
+        (format!("b.t WHERE k IN ({numbers}, 300, 301) AND k NOT IN ({numbers}, 300)"), "1"),
+        (format!("b.t WHERE k IN ({numbers}) AND 1000 / (k - 99) > 0"), "200"),
+        (format!("b.t WHERE k >= 100 AND n IN ({numbers}, 1)"), "400"),
+        (format!("b.t WHERE k >= 100 AND n IN ({numbers}, 65537)"), "0"),
+        (format!("b.t WHERE k >= 100 AND note IN ({texts}, NULL, 'new')"), "400"),
+        (format!("b.t x JOIN b.t y ON x.k = y.k WHERE x.k IN ({numbers})"), "200"),
+        (format!("b.u WHERE k IN ({uuids}, 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11')"), "1"),
+    ] {
+        assert_eq!(lines(&transaction, &format!("SELECT count(*) FROM {rows}")).await?, [expected], "{rows}");
+    }
+    assert_eq!(transaction.update(&format!("UPDATE b.t SET n = 9 WHERE k IN ({numbers}, NULL, 300)")).await?, 201);
+    assert_eq!(transaction.update(&format!("DELETE FROM b.t WHERE k IN (NULL, {numbers})")).await?, 200);
+    assert_eq!(lines(&transaction, &format!("SELECT k, n FROM b.t WHERE k IN ({numbers}, 300)")).await?, ["300 9"]);
+    transaction.roll_back().await?;
+    Ok(())
 }
 
 /// In PostgreSQL's dialect.

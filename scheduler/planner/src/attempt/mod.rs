@@ -28,7 +28,7 @@ use ancho_common::{
 };
 use ancho_sql::{
     ast::duplicate_columns,
-    logical::{client_types, parameters::bind, result_types},
+    logical::{client_types, parameters::bind},
     passes::with_parameter_types,
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
@@ -215,7 +215,8 @@ impl Attempt {
     /// # Errors
     /// The plan is not well typed.
     pub fn announced(&self, plan: &LogicalPlan) -> Result<SchemaRef> {
-        let columns = duplicate_columns::shown(result_types::folded(plan, &self.session)?.schema().as_arrow());
+        let folded = rules::logical::fold(rules::logical::analyze(plan.clone(), &self.session)?, &self.session)?;
+        let columns = duplicate_columns::shown(folded.schema().as_arrow());
         Ok(client_types::of_result(columns, plan, &self.session))
     }
 

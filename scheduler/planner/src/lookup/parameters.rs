@@ -49,7 +49,7 @@ pub(super) fn cast_to_uuid(plan: &LogicalPlan, parameters: &Schema) -> Result<Ve
 }
 
 /// What that cast makes of a value; `None` if it fails.
-pub(super) fn as_uuid(value: &ScalarValue) -> Option<ScalarValue> {
+pub(crate) fn as_uuid(value: &ScalarValue) -> Option<ScalarValue> {
     let stored = TextType::Uuid.parse(value.try_as_str()??).ok()?;
     Some(ScalarValue::Utf8View(Some(stored.into_owned())))
 }

@@ -30,10 +30,7 @@ pub(crate) mod variants;
 use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, Table, TableName};
-use ancho_sql::{
-    ast::duplicate_columns,
-    logical::{client_types, result_types},
-};
+use ancho_sql::{ast::duplicate_columns, logical::client_types};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{ScalarValue, alias::AliasGenerator},
@@ -51,7 +48,7 @@ use self::{
 use crate::{
     catalog::{scope::Scope, session_functions, table_name, views},
     lookup::parameters::are_only_compared,
-    optimizer::rules::logical::analyze,
+    optimizer::rules::logical::{analyze, fold},
     reads::ReadSet,
 };
 
@@ -105,7 +102,7 @@ impl ReusablePlan {
     pub fn announced(&self, session: &SessionState) -> Result<SchemaRef> {
         let analyzed = analyze(self.plan.clone(), session)?;
         self.memo.keep_prepared(Prepared::Analyzed(analyzed.clone()));
-        let columns = duplicate_columns::shown(result_types::fold(analyzed, session)?.schema().as_arrow());
+        let columns = duplicate_columns::shown(fold(analyzed, session)?.schema().as_arrow());
         Ok(client_types::of_result(columns, &self.plan, session))
     }
 

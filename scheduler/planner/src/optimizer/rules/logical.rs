@@ -1,9 +1,13 @@
 //! Runs the analysis and the logical phase, without the rules for nodes that a plan does not have.
 use ancho_common::tree::PlanTree;
+use ancho_semantics::workarounds::logical::simplify_expressions;
+use ancho_sql::logical::result_types;
 use datafusion::{
     common::tree_node::TreeNodeRecursion, error::Result, execution::SessionState, logical_expr::LogicalPlan,
     optimizer::Optimizer,
 };
+
+use crate::optimizer::long_lists::{has_long_array, set_aside};
 
 /// No rule makes a subquery in a plan that has none.
 const FOR_SUBQUERIES: [&str; 4] =
@@ -19,10 +23,15 @@ const FOR_JOINS: [&str; 6] = [
 ];
 
 pub(crate) fn analyze(plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
-    session.analyzer().execute_and_check(plan, session.config_options(), |_, _| {})
+    set_aside(plan, |plan| session.analyzer().execute_and_check(plan, session.config_options(), |_, _| {}))
 }
 
-pub(crate) fn optimize(analyzed: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
+/// The plan with its constants folded, whose schema has the types of its rows.
+pub(crate) fn fold(analyzed: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
+    set_aside(analyzed, |plan| result_types::fold(plan, session))
+}
+
+pub(crate) fn optimize(mut analyzed: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
     let (mut has_subqueries, mut has_joins) = (false, false);
     analyzed.apply_plans(|node| {
         has_subqueries |= matches!(node, LogicalPlan::Subquery(_));
@@ -33,5 +42,8 @@ pub(crate) fn optimize(analyzed: LogicalPlan, session: &SessionState) -> Result<
     if !has_subqueries {
         rules.retain(|rule| !FOR_SUBQUERIES.contains(&rule.name()) && (has_joins || !FOR_JOINS.contains(&rule.name())));
     }
-    Optimizer::with_rules(rules).optimize(analyzed, session, |_, _| {})
+    if has_long_array(&analyzed)? {
+        analyzed = Optimizer::with_rules(vec![simplify_expressions()]).optimize(analyzed, session, |_, _| {})?;
+    }
+    set_aside(analyzed, |plan| Optimizer::with_rules(rules).optimize(plan, session, |_, _| {}))
 }
