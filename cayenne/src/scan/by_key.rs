@@ -1,9 +1,11 @@
 //! Narrows a scan by the key index, when its conditions fix the whole primary key.
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, new_empty_array};
+use arrow::datatypes::Schema;
 use datafusion::common::ScalarValue;
 use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use roaring::RoaringTreemap;
@@ -16,13 +18,17 @@ use crate::keys::index::Found;
 use crate::keys::position::Position;
 use crate::keys::write_keys::StoredRow;
 use crate::lookup_index::values::{as_type, asked};
-use crate::partition::keyed::{Indexed, Keyed};
+use crate::partition::keyed::Indexed;
 use crate::partition::pin::PinnedVersion;
 use crate::scan::reader::PinnedFile;
 
 /// A row of the index as one of the pinned version, if it is visible there.
 pub(crate) fn visible(pin: &PinnedVersion, numbers: &HashMap<u32, u32>, row: StoredRow) -> Option<StoredRow> {
-    let at = *numbers.get(&row.position.file)?;
+    visible_in(pin, *numbers.get(&row.position.file)?, row)
+}
+
+/// The same for a row of the version's file with this number.
+fn visible_in(pin: &PinnedVersion, at: u32, row: StoredRow) -> Option<StoredRow> {
     let deleted = pin.files()[at as usize].deleted.as_ref();
     if deleted.is_some_and(|deleted| deleted.positions().contains(u64::from(row.position.row))) {
         return None;
@@ -31,7 +37,13 @@ pub(crate) fn visible(pin: &PinnedVersion, numbers: &HashMap<u32, u32>, row: Sto
 }
 
 /// More keys than this are not looked up one by one.
-const MAX_KEYS: usize = 2048;
+const MAX_KEYS: usize = 1 << 16;
+/// More than these only in a partition with `ROWS_PER_KEY` rows for each, since a smaller one is soon scanned.
+const FEW_KEYS: usize = 2048;
+const ROWS_PER_KEY: u64 = 32;
+
+/// The keys that the conditions of one scan fix, by the positions of the key's columns. Its partitions share them.
+pub(crate) type FixedKeys = HashMap<Vec<usize>, Option<Vec<ArrayRef>>>;
 
 /// What the index of keys did for a scan whose conditions fix the whole key, by partition, as the plan shows it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -63,11 +75,24 @@ impl KeyFacts {
 pub(crate) fn narrow(
     pin: &PinnedVersion,
     predicates: &[Arc<dyn PhysicalExpr>],
+    known: &mut FixedKeys,
 ) -> Result<Option<(Option<Vec<PinnedFile>>, KeyFacts)>> {
     let Some(keyed) = pin.inner().unique_key() else { return Ok(None) };
-    let Some(columns) = fixed_keys(keyed, pin, predicates)? else { return Ok(None) };
+    let schema = &pin.view().schema;
+    let fixed = match known.entry(keyed.spec(schema)?.columns) {
+        Entry::Occupied(entry) => entry.into_mut(),
+        Entry::Vacant(entry) => {
+            let fixed = fixed_keys(entry.key(), &schema.logical, predicates)?;
+            entry.insert(fixed)
+        }
+    };
+    let Some(columns) = fixed.as_deref() else { return Ok(None) };
+    let count = columns.first().map_or(0, |values| values.len());
+    if count > FEW_KEYS && count as u64 > pin.summary().rows / ROWS_PER_KEY {
+        return Ok(None);
+    }
     keyed.demand.note_lookup();
-    let keys = keyed.encoder.encode(&columns)?;
+    let keys = keyed.encoder.encode(columns)?;
     let all = || (0..keys.len()).map(|index| keys.get(index));
     Ok(Some(keyed.with_index(|indexed| {
         if !indexed.is_of(pin) {
@@ -92,16 +117,11 @@ pub(crate) fn narrow(
 }
 
 /// The keys that rows may have if they are to satisfy all conditions, by columns; `None` if they may have any, or too many.
-fn fixed_keys(
-    keyed: &Keyed,
-    pin: &PinnedVersion,
-    predicates: &[Arc<dyn PhysicalExpr>],
-) -> Result<Option<Vec<ArrayRef>>> {
-    let schema = &pin.view().schema;
+fn fixed_keys(key: &[usize], schema: &Schema, predicates: &[Arc<dyn PhysicalExpr>]) -> Result<Option<Vec<ArrayRef>>> {
     let conditions: Vec<&Arc<dyn PhysicalExpr>> = predicates.iter().flat_map(split_conjunction).collect();
     let mut columns: Vec<Vec<ScalarValue>> = Vec::new();
-    for index in keyed.spec(schema)?.columns {
-        let data_type = schema.logical.field(index).data_type();
+    for &index in key {
+        let data_type = schema.field(index).data_type();
         let values = conditions.iter().filter_map(|condition| asked(condition, index)).min_by_key(Vec::len);
         let values = values.and_then(|values| {
             values.iter().map(|value| as_type(value, data_type).filter(|v| v.data_type() == *data_type)).collect()
@@ -115,9 +135,9 @@ fn fixed_keys(
     }
     let mut repeat = keys;
     let mut combined = Vec::with_capacity(columns.len());
-    for (values, index) in columns.iter().zip(keyed.spec(schema)?.columns) {
+    for (values, &index) in columns.iter().zip(key) {
         if keys == 0 {
-            combined.push(new_empty_array(schema.logical.field(index).data_type()));
+            combined.push(new_empty_array(schema.field(index).data_type()));
             continue;
         }
         repeat /= values.len();
@@ -130,7 +150,7 @@ pub(crate) fn locate(pin: &PinnedVersion, indexed: &Indexed, key: Key<'_>) -> Op
     let Found::At(row) = indexed.index.find(key) else { return None };
     let file = indexed.index.file(row.position.file);
     let at = pin.files().iter().position(|entry| entry.file.id == file)?;
-    visible(pin, &HashMap::from([(row.position.file, at as u32)]), row)
+    visible_in(pin, at as u32, row)
 }
 
 pub(crate) fn files_of(pin: &PinnedVersion, rows: impl IntoIterator<Item = StoredRow>) -> Vec<PinnedFile> {

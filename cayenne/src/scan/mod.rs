@@ -239,8 +239,9 @@ fn common_columns(pins: &[PinnedVersion]) -> Result<&Arc<TableSchema>> {
 fn wanted_files(pins: &[PinnedVersion], request: &ScanRequest) -> Result<(Vec<PinnedFile>, Option<KeyFacts>)> {
     let only = request.files.as_deref();
     let (mut files, mut key) = (Vec::new(), None::<KeyFacts>);
+    let mut fixed = by_key::FixedKeys::new();
     for pin in pins {
-        let by_key = if only.is_none() { by_key::narrow(pin, &request.predicates)? } else { None };
+        let by_key = if only.is_none() { by_key::narrow(pin, &request.predicates, &mut fixed)? } else { None };
         let narrowed = by_key.and_then(|(files, facts)| {
             key.get_or_insert_default().add(facts);
             files

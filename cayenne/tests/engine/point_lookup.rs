@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cayenne::{CompactionRunner, CompactionRunnerOptions, Partition, PartitionOptions, ScanRequest, WriteMode, scan};
-use datafusion::common::DFSchema;
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::{Expr, SessionContext, col, lit};
 use tempfile::TempDir;
@@ -99,6 +99,14 @@ async fn one_row_is_one_block_of_each_column() {
     let (found, plan) = find(&partition, col("id").eq(lit(-5i64))).await;
     assert!(found.is_empty());
     assert_eq!((metric(&plan, "files_pruned") as i64, metric(&plan, "bytes_read")), (FILES, 0));
+
+    // A long list is looked up while the partition has many rows for each key.
+    for (count, lookups) in [(3_000_i64, 1), (26_000, 0)] {
+        let items = (0..count).chain([7, -5]).map(lit).chain([lit(ScalarValue::Int64(None))]);
+        let (found, plan) = find(&partition, col("id").in_list(items.collect(), false)).await;
+        assert!(found.iter().map(|row| row.id).eq(0..count));
+        assert_eq!(metric(&plan, "key_lookup(exact)"), lookups);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
