@@ -121,13 +121,13 @@ fn changes_by_key_do_what_the_ordinary_path_does() {
             paths.check(sql, None, expected, is_short).await?;
         }
         lists_and_parameters(&paths).await?;
+        long_lists_in_a_transaction(&paths.ordinary).await?;
         for client in [&paths.short, &paths.ordinary] {
             client.update("SET dialect = 'postgresql'").await?;
         }
         paths.check("UPDATE @.t SET n = n - 3, price = 2.5, note = 'x' WHERE k = 60", None, Ok(1), SHORT).await?;
-        // This dialect widens both sides of a decimal sum with a parameter.
-        paths.check("UPDATE @.t SET price = price + 1.5 WHERE k = 60", None, Ok(1), ORDINARY).await?;
-        for table in ["t", "c", "u"] {
+        sums_of_decimals(&paths).await?;
+        for table in ["t", "c", "u", "d"] {
             let (a, b) = (format!("SELECT * FROM a.{table}"), format!("SELECT * FROM b.{table}"));
             assert_eq!(lines(&paths.short, &a).await?, lines(&paths.short, &b).await?);
         }
@@ -156,6 +156,64 @@ async fn lists_and_parameters(paths: &Paths<'_>) -> Result<()> {
     // More keys than another look-up may have, in a text that is too long for other shapes.
     let keys: Vec<String> = (500..4500).map(|key| key.to_string()).collect();
     paths.check(&format!("DELETE FROM @.t WHERE k IN ({})", keys.join(", ")), None, Ok(1500), SHORT).await
+}
+
+/// The ordinary path sets the items of these lists aside while it plans.
+async fn long_lists_in_a_transaction(client: &Client) -> Result<()> {
+    let list = |item: fn(i32) -> String| (100..300).chain(100..110).map(item).collect::<Vec<_>>().join(", ");
+    let (numbers, texts) = (list(|n| n.to_string()), list(|n| format!("'{n}'")));
+    let uuids = list(|n| format!("'00000000-0000-0000-0000-000000000{n}'"));
+    let transaction = client.begin().await?;
+    for (rows, expected) in [
+        (format!("b.t WHERE k IN ({numbers}, NULL, -1)"), "200"),
+        (format!("b.t WHERE k = ANY(ARRAY[{numbers}])"), "200"),
+        (format!("b.t WHERE k >= 100 AND k NOT IN ({numbers})"), "200"),
+        (format!("b.t WHERE k NOT IN ({numbers}, NULL)"), "0"),
+        (format!("b.t WHERE k IN ({numbers}, 300, 301) AND k NOT IN ({numbers}, 300)"), "1"),
+        (format!("b.t WHERE k IN ({numbers}) AND 1000 / (k - 99) > 0"), "200"),
+        (format!("b.t WHERE k >= 100 AND n IN ({numbers}, 1)"), "400"),
+        (format!("b.t WHERE k >= 100 AND n IN ({numbers}, 65537)"), "0"),
+        (format!("b.t WHERE k >= 100 AND note IN ({texts}, NULL, 'new')"), "400"),
+        (format!("b.t x JOIN b.t y ON x.k = y.k WHERE x.k IN ({numbers})"), "200"),
+        (format!("b.u WHERE k IN ({uuids}, 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11')"), "1"),
+    ] {
+        assert_eq!(lines(&transaction, &format!("SELECT count(*) FROM {rows}")).await?, [expected], "{rows}");
+    }
+    assert_eq!(transaction.update(&format!("UPDATE b.t SET n = 9 WHERE k IN ({numbers}, NULL, 300)")).await?, 201);
+    assert_eq!(transaction.update(&format!("DELETE FROM b.t WHERE k IN (NULL, {numbers})")).await?, 200);
+    assert_eq!(lines(&transaction, &format!("SELECT k, n FROM b.t WHERE k IN ({numbers}, 300)")).await?, ["300 9"]);
+    transaction.roll_back().await?;
+    Ok(())
+}
+
+/// In PostgreSQL's dialect.
+async fn sums_of_decimals(paths: &Paths<'_>) -> Result<()> {
+    for sql in [
+        "CREATE TABLE @.d (k INT PRIMARY KEY, wide DECIMAL(38, 2), amount NUMERIC)",
+        "INSERT INTO @.d VALUES (1, 1, 1), (2, NULL, NULL)",
+        "INSERT INTO @.d (k, wide) VALUES (3, 999999999999999999999999999999999990.00)",
+    ] {
+        for schema in ["a", "b"] {
+            paths.ordinary.update(&sql.replace('@', schema)).await.context(sql)?;
+        }
+    }
+    for (sql, expected, is_short) in [
+        ("UPDATE @.t SET price = price + 1.5 WHERE k = 60", Ok(1), SHORT),
+        ("UPDATE @.t SET price = price - 3 WHERE k = 61", Ok(1), SHORT),
+        ("UPDATE @.t SET price = price + 0.005 WHERE k = 62", Ok(1), ORDINARY),
+        ("UPDATE @.t SET price = price + 9999.99 WHERE k = 63", Err("22003"), ORDINARY),
+        ("UPDATE @.d SET wide = wide + 9.99 WHERE k IN (1, 2, 3)", Ok(3), SHORT),
+        ("UPDATE @.d SET wide = wide + 0.01 WHERE k IN (1, 2, 3)", Err("22003"), ORDINARY),
+        ("UPDATE @.d SET amount = amount - 0.125 WHERE k = 1", Ok(1), SHORT),
+    ] {
+        paths.check(sql, None, expected, is_short).await?;
+    }
+    let prices = lines(&paths.short, "SELECT k, price FROM a.t WHERE k IN (61, 62, 63)").await?;
+    assert_eq!(prices, ["61 -0.50", "62 2.51", "63 2.50"]);
+    let wide = lines(&paths.short, "SELECT k, wide FROM a.d").await?;
+    assert_eq!(wide, ["1 10.99", "2 NULL", "3 999999999999999999999999999999999999.99"]);
+    assert_eq!(lines(&paths.short, "SELECT k FROM a.d WHERE amount = 0.875").await?, ["1"]);
+    Ok(())
 }
 
 async fn a_request_is_applied_once(paths: &Paths<'_>) -> Result<()> {

@@ -1,5 +1,5 @@
 //! What the ordinary planner makes of the shape of an `UPDATE` or `DELETE`.
-use std::{ops::Range, sync::Arc};
+use std::sync::Arc;
 
 use ancho_common::{
     error::Result,
@@ -13,15 +13,18 @@ use ancho_planner::{
     attempt::Attempt, catalog::federation::writable, lookup::ChangePlan, options::PlanOptions, reuse::basis::Basis,
 };
 use ancho_sql::{dialect::assign_columns, logical::result_types::may_change, passes::of_query};
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, SchemaRef};
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Projection};
 
 use crate::{
     context::StatementContext,
     permit::Need,
-    short::{Examined, Runner},
+    short::{
+        Examined, Runner,
+        template::{Parameters, Restricted},
+    },
     statements::{
         dml::{Change, Planned, with_typed_parameters},
-        prepare::parameter_schema,
         statement::Statement,
     },
     write::fitted_to,
@@ -32,17 +35,17 @@ pub(super) struct Template {
     pub(super) table: TableName,
     pub(super) form: WriteForm,
     pub(super) plan: ChangePlan,
-    /// Those of the statement, then its literals, then one item of a list of literals.
+    /// The types of its [`Parameters`].
     pub(super) parameters: SchemaRef,
     /// Whether new rows are checked or completed, which plans and runs queries.
     pub(super) has_constraints: bool,
     needs: Vec<Need>,
 }
 
-/// The parameters of a parameterized text.
-struct Parameters {
-    count: usize,
-    listed: Range<usize>,
+impl Restricted for Template {
+    fn needs(&self) -> &[Need] {
+        &self.needs
+    }
 }
 
 impl Template {
@@ -56,12 +59,10 @@ impl Template {
         if runner.engine.node().state().cluster_version() < ClusterVersion::V4 {
             return Ok(None);
         }
-        let listed = shape.list.as_ref().map_or(0..0, |list| list.parameters.clone());
-        let parameters = Parameters { count: listed.end.max(shape.placeholders + shape.literals.len()), listed };
-        let found = runner.template(context, shape, move |engine, text, state| async move {
+        let found = runner.permitted_template(context, shape, |engine, text, parameters, state| async move {
             Box::pin(examine(&engine, &text, parameters, &state)).await
         });
-        Ok(found.await?.filter(|(found, state)| StatementContext::permits(context, &found.needs, state)))
+        found.await
     }
 }
 
@@ -91,19 +92,16 @@ async fn plan(
     engine: &StatementContext,
     attempt: &Attempt,
     (change, table): (&Change, &Arc<Table>),
-    Parameters { count, listed }: Parameters,
+    given: Parameters,
     needs: Vec<Need>,
 ) -> Option<Template> {
     let Planned::Changes(form, query) = change.plan(table).ok()? else { return None };
     let statement = of_query(query).ok()?;
     let query = attempt.logical(statement, None).await.ok()?;
-    let query = with_typed_parameters(query, table).ok()?;
-    let parameters = parameter_schema(&query).ok()?;
-    // Proves that the parser saw each literal where the shape did.
-    let are_numbered =
-        parameters.fields().iter().map(|field| field.name().clone()).eq((1..=count).map(|n| format!("${n}")));
+    let query = with_typed_summands(with_typed_parameters(query, table).ok()?, table, given.placeholders)?;
+    let parameters = given.types_in(&query)?;
     // The casts to the table's columns depend on types that only values settle.
-    if !are_numbered || may_change(&query).ok()? {
+    if may_change(&query).ok()? {
         return None;
     }
     let adds_rows = form != WriteForm::Deletes;
@@ -112,7 +110,29 @@ async fn plan(
         false => query.clone(),
     };
     let rows = fitted_to(rows, table, form).ok()?;
-    let plan = ChangePlan::of(attempt.session(), (&query, rows), (parameters.as_ref(), listed), table)?;
+    let plan = ChangePlan::of(attempt.session(), (&query, rows), (parameters.as_ref(), given.listed), table)?;
     let has_constraints = adds_rows && (table.generates() || !table.constraints().ok()?.named.is_empty());
     Some(Template { table: table.name.clone(), form, plan, parameters, has_constraints, needs })
+}
+
+/// Gives a literal that is added to a decimal column, or taken from it, the digits of that column.
+///
+/// PostgreSQL's dialect makes a parameter there a `NUMERIC`. A literal is none: with more places than its column, the sum
+/// could overflow where that of a `NUMERIC` does not.
+fn with_typed_summands(query: LogicalPlan, table: &Table, placeholders: usize) -> Option<LogicalPlan> {
+    let LogicalPlan::Projection(Projection { expr: mut values, input, .. }) = query else { return None };
+    for (value, column) in values.iter_mut().zip(table.schema.0.fields().iter()) {
+        if let DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale) = column.data_type()
+            && let Expr::Alias(alias) = value
+            && let Expr::BinaryExpr(BinaryExpr { op: Operator::Plus | Operator::Minus, right, .. }) =
+                alias.expr.as_mut()
+            && let Expr::Placeholder(summand) = right.as_mut()
+            && summand.id.strip_prefix('$')?.parse::<usize>().ok()? > placeholders
+        {
+            let precision = DECIMAL128_MAX_PRECISION.min(*precision);
+            let digits = (scale.unsigned_abs() <= precision).then_some(DataType::Decimal128(precision, *scale))?;
+            summand.field = Some(Arc::new(Field::new("", digits, true)));
+        }
+    }
+    Projection::try_new(values, input).ok().map(LogicalPlan::Projection)
 }
