@@ -49,7 +49,7 @@ const OTHER_KINDS: [&str; 4] = ["metastores", "logs of metastores", "secondary i
 fn kind_of(file: &Path) -> Option<&'static str> {
     let [metastores, logs, indexes, others] = OTHER_KINDS;
     match file.extension().and_then(OsStr::to_str) {
-        Some("vortex") => None,
+        Some("vortex" | "base" | "suffix") => None,
         Some("db") => Some(metastores),
         Some("db-wal" | "db-shm") => Some(logs),
         Some("idx") => Some(indexes),
