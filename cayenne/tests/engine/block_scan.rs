@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ancho_types::counting::OnlyCounted;
 use ancho_types::key_filter::{KeyFilter, KeySet};
 use arrow::array::{
     ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int8Array, Int64Array, RecordBatch,
@@ -183,6 +184,23 @@ async fn scattered_deletes_keep_cached_chunks_and_whole_zones_and_are_counted_wi
         let found = by_id(plan(&partition, vec![Arc::clone(&predicate)], 1)).await;
         assert!(found.num_rows() > 0 && found.columns() == filtered(&rows, &predicate).columns(), "{sql}");
     }
+}
+
+#[tokio::test]
+async fn rows_that_are_only_counted_come_in_one_batch() {
+    let dir = TempDir::new().unwrap();
+    let (partition, rows) = stored(&dir, 256 << 20).await;
+    let lengths = async |predicates: Vec<Arc<dyn PhysicalExpr>>, config: SessionConfig| {
+        let request = ScanRequest { projection: Some(Vec::new()), predicates, ..ScanRequest::default() };
+        let plan = scan_cached(&[partition.pin(None).unwrap()], &request).unwrap();
+        let context = TaskContext::default().with_session_config(config.with_batch_size(50_000));
+        let batches = datafusion::physical_plan::collect(plan, Arc::new(context)).await.unwrap();
+        batches.iter().map(RecordBatch::num_rows).collect::<Vec<usize>>()
+    };
+    let only_counted = || SessionConfig::new().with_extension(Arc::new(OnlyCounted));
+    assert_eq!(lengths(Vec::new(), SessionConfig::new()).await, [50_000, 25_001]);
+    assert_eq!(lengths(Vec::new(), only_counted()).await, [75_001]);
+    assert_eq!(lengths(vec![predicate(&rows, "id >= 10")], only_counted()).await.iter().sum::<usize>(), 74_991);
 }
 
 #[tokio::test]

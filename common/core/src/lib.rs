@@ -10,6 +10,8 @@ mod store;
 mod table;
 mod values;
 
+#[doc(hidden)]
+pub use ancho_types::counting;
 pub use ancho_types::{digits, key_filter, measure, sketch};
 
 pub use self::{

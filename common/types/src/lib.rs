@@ -3,6 +3,8 @@
 //! Each user words its own errors. [`key_filter`] holds the join keys that the query engine hands to the storage engine, and
 //! `yielding` the cooperative yield of both.
 
+#[doc(hidden)]
+pub mod counting;
 pub mod digits;
 #[doc(hidden)]
 pub mod infinity;

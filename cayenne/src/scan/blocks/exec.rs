@@ -4,6 +4,7 @@ use std::fmt::{self, Formatter};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
+use ancho_types::counting::OnlyCounted;
 use ancho_types::key_filter::KeyFilter;
 use arrow::datatypes::{DataType, Field, SchemaBuilder, SchemaRef};
 use datafusion::common::stats::Precision;
@@ -233,7 +234,8 @@ impl ExecutionPlan for BlockScanExec {
         }
         let batch_rows = context.session_config().batch_size();
         if scan.only_counts {
-            return Ok(counted(scan, pieces.clone(), batch_rows));
+            let is_one_batch = context.session_config().get_extension::<OnlyCounted>().is_some();
+            return Ok(counted(scan, pieces.clone(), if is_one_batch { usize::MAX } else { batch_rows }));
         }
         let filters = scan.dynamic_filters.iter().chain(&self.pushed).cloned().collect();
         let (pieces, member) = match &scan.balance {

@@ -1,12 +1,12 @@
 //! An aggregate that only counts rows. It adds up the lengths of batches, so a table's scan can answer from its metadata.
 use std::sync::Arc;
 
+use ancho_core::counting::OnlyCounted;
 use arrow::{
     array::{ArrayRef, Int64Array, RecordBatch},
     datatypes::{DataType, SchemaRef},
 };
 use datafusion::{
-    common::tree_node::TreeNodeRecursion,
     error::Result,
     execution::{SendableRecordBatchStream, TaskContext},
     physical_expr::{aggregate::AggregateFunctionExpr, expressions::Literal},
@@ -20,10 +20,7 @@ use datafusion::{
 use futures::{TryStreamExt, stream::once};
 
 use super::{Operator, SHARED_SUMS};
-use crate::operators::with_config;
-
-/// Asked of a scan whose batches are nothing but a number of rows.
-const BATCH_ROWS: usize = 1 << 30;
+use crate::{operators::with_config, plan::scan::CayenneScanExec};
 
 #[derive(Debug)]
 pub(super) struct RowCount {
@@ -43,14 +40,6 @@ impl RowCount {
             && schema.fields().iter().all(|field| *field.data_type() == DataType::Int64);
         is_supported.then(|| Self { input: Arc::clone(node.input()), schema, metrics: ExecutionPlanMetricsSet::new() })
     }
-
-    /// Whether the input is a scan without columns or predicates. Other nodes size their buffers by the batch size.
-    fn reads_metadata(&self) -> bool {
-        let predicates = self.input.apply_expressions(&mut |_| Ok(TreeNodeRecursion::Stop));
-        self.input.name() == "CayenneScanExec"
-            && self.input.schema().fields().is_empty()
-            && matches!(predicates, Ok(TreeNodeRecursion::Continue))
-    }
 }
 
 fn counts_rows(function: &AggregateFunctionExpr) -> bool {
@@ -64,8 +53,9 @@ fn counts_rows(function: &AggregateFunctionExpr) -> bool {
 
 impl Operator for RowCount {
     fn execute(&self, stream: usize, mut context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        if self.reads_metadata() {
-            context = with_config(&context, context.session_config().clone().with_batch_size(BATCH_ROWS));
+        // Any other input would pass it on to scans whose rows it needs.
+        if self.input.is::<CayenneScanExec>() {
+            context = with_config(&context, context.session_config().clone().with_extension(Arc::new(OnlyCounted)));
         }
         let baseline = BaselineMetrics::new(&self.metrics, stream);
         let row = count(self.input.execute(stream, context)?, Arc::clone(&self.schema), baseline);
