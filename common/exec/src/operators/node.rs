@@ -1,6 +1,7 @@
 //! A plan node that looks like one of DataFusion's and runs one of our operators.
 use std::{any::Any, fmt, sync::Arc};
 
+use ancho_semantics::workarounds::barrier::BarrierExec;
 use datafusion::{
     common::{Statistics, tree_node::TreeNodeRecursion},
     error::Result,
@@ -8,12 +9,15 @@ use datafusion::{
     physical_expr::PhysicalExpr,
     physical_plan::{
         ChildrenPropertiesMode, DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, ReplaceChildrenOptions,
+        aggregates::AggregateExec,
         metrics::MetricsSet,
+        projection::ProjectionExec,
         statistics::{ChildStats, StatisticsArgs},
     },
 };
 
 use super::{AllowWholeBatches, Operator, Switches, implementation, operator_for};
+use crate::plan::pace::PacedExec;
 
 #[derive(Debug)]
 pub(super) struct ReplacedExec {
@@ -48,7 +52,9 @@ fn share_strings(aggregate: &Arc<dyn ExecutionPlan>) {
     let mut next = aggregate.children().pop();
     while let Some(node) = next {
         next = match (node.as_ref() as &dyn Any).downcast_ref::<ReplacedExec>() {
-            _ if matches!(node.name(), "PacedExec" | "BarrierExec" | "ProjectionExec") => node.children().pop(),
+            _ if node.is::<PacedExec>() || node.is::<BarrierExec>() || node.is::<ProjectionExec>() => {
+                node.children().pop()
+            }
             replaced => replaced.and_then(|replaced| replaced.operator.share_strings()),
         };
     }
@@ -112,7 +118,7 @@ impl ExecutionPlan for ReplacedExec {
         if let Some(input) = self.operator.input_read_in_steps() {
             (self.allow)(input);
         }
-        if self.node.name() == "AggregateExec" {
+        if self.node.is::<AggregateExec>() {
             share_strings(&self.node);
         }
         self.operator.execute(stream, context)

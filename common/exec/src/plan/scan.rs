@@ -578,18 +578,16 @@ const READING: [&str; 20] = [
 ];
 /// Begin those that say which secondary index served, what the index of the primary key did, and where the states of a
 /// maintained aggregate came from.
-const LOOKUPS: [&str; 3] = ["lookup_index", "key_lookup", "aggregate_"];
+const LOOKUPS: [&str; 4] = ["lookup_index", "key_lookup", "aggregate_files_", "aggregate_rows_"];
 
-/// Takes over what the leaves of the engine's plan say about reading, and the node that reads the first rows again.
+/// Takes over what the nodes of the engine's plan say about reading. Each reports only its own reads.
 fn add_reading(plan: &dyn ExecutionPlan, metrics: &mut MetricsSet) {
     for child in plan.children() {
         add_reading(child.as_ref(), metrics);
     }
-    if plan.children().is_empty() || plan.name() == "TopRowsExec" {
-        let leaf = plan.metrics().unwrap_or_default();
-        let is_shown = |name: &str| READING.contains(&name) || LOOKUPS.iter().any(|begin| name.starts_with(begin));
-        leaf.iter().filter(|metric| is_shown(metric.value().name())).for_each(|m| metrics.push(Arc::clone(m)));
-    }
+    let own = plan.metrics().unwrap_or_default();
+    let is_shown = |name: &str| READING.contains(&name) || LOOKUPS.iter().any(|begin| name.starts_with(begin));
+    own.iter().filter(|metric| is_shown(metric.value().name())).for_each(|m| metrics.push(Arc::clone(m)));
 }
 
 impl DisplayAs for CayenneScanExec {

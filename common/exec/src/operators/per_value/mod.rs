@@ -23,6 +23,7 @@ use datafusion::{
         projection::{ProjectionExec, ProjectionExpr},
         sorts::sort::SortExec,
         stream::RecordBatchStreamAdapter,
+        windows::{BoundedWindowAggExec, WindowAggExec},
     },
 };
 use futures::{StreamExt, stream};
@@ -41,7 +42,7 @@ pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Op
         of_filter(filter)
     } else if let Some(sort) = node.downcast_ref::<SortExec>() {
         of_sort(sort)
-    } else if matches!(node.name(), "WindowAggExec" | "BoundedWindowAggExec") {
+    } else if node.is::<WindowAggExec>() || node.is::<BoundedWindowAggExec>() {
         of_window(node)
     } else {
         of_aggregate(node.downcast_ref::<AggregateExec>()?)
