@@ -5,7 +5,7 @@ use ancho_semantics::functions::vectorized::views::compact_batch;
 use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, Int64Array, RecordBatch, UInt32Array},
     buffer::BooleanBuffer,
-    compute::{SortOptions, concat_batches, take_record_batch},
+    compute::{concat_batches, take_record_batch},
     datatypes::{Int32Type, SchemaRef},
     row::Rows,
 };
@@ -133,13 +133,6 @@ impl Cutter {
         self.schema.fields().len() - 2 - usize::from(self.cutting.breaks_ties)
     }
 
-    fn sort_keys(&self, batch: &RecordBatch) -> Result<Option<Rows>> {
-        let order = &self.cutting.order_by;
-        let columns: Vec<ArrayRef> = order.iter().map(|key| Arc::clone(batch.column(key.index as usize))).collect();
-        let options = order.iter().map(|key| SortOptions { descending: key.descending, nulls_first: key.nulls_first });
-        (!columns.is_empty()).then(|| encode_order(&columns, options)).transpose()
-    }
-
     fn pieces(&self, batch: &RecordBatch, sort_keys: Option<&Rows>) -> Result<Vec<i32>> {
         let Cutting { partition_by, hot_keys, .. } = self.cutting.as_ref();
         let columns: Vec<ArrayRef> = partition_by.iter().map(|key| Arc::clone(batch.column(*key as usize))).collect();
@@ -158,7 +151,7 @@ impl Cutter {
     }
 
     fn cut(&mut self, batch: &RecordBatch) -> Result<RecordBatch> {
-        let keys = self.sort_keys(batch)?;
+        let keys = encode_order(&self.cutting.order_by, batch.columns())?;
         let pieces = Int32Array::from(self.pieces(batch, keys.as_ref())?);
         for total in &mut self.totals {
             total.add(batch, pieces.values());
@@ -206,7 +199,7 @@ impl Cutter {
     /// Takes the held rows.
     fn all_edges(&mut self) -> Result<Edges> {
         let batch = concat_batches(&self.schema, &mem::take(&mut self.held))?;
-        let keys = self.sort_keys(&batch)?;
+        let keys = encode_order(&self.cutting.order_by, batch.columns())?;
         Ok(self.edges(batch, keys))
     }
 

@@ -26,6 +26,7 @@ use datafusion::{
     common::{ColumnStatistics, Statistics, internal_datafusion_err, internal_err, tree_node::TreeNodeRecursion},
     error::Result,
     execution::{SendableRecordBatchStream, TaskContext, memory_pool::MemoryConsumer},
+    logical_expr::SortExpr,
     physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr},
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties,
@@ -87,6 +88,14 @@ pub struct OrderColumn {
     pub nulls_first: bool,
 }
 
+impl OrderColumn {
+    /// A key whose values are in the column `index`.
+    #[must_use]
+    pub fn of(index: u32, key: &SortExpr) -> Self {
+        Self { index, descending: !key.asc, nulls_first: key.nulls_first }
+    }
+}
+
 /// A partition that is cut.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Hash, Message)]
 pub struct HotKey {
@@ -126,14 +135,21 @@ pub fn has_extremes(data_type: &DataType) -> bool {
     is_signed(data_type)
 }
 
-/// One byte string for each row, which sort as the rows do. There must be a column, and options for each.
+/// One byte string for each row of the `columns`, which sort as the rows do. `None` without sort keys.
 ///
 /// # Errors
 /// A type has no row format.
-pub fn encode_order(columns: &[ArrayRef], options: impl Iterator<Item = SortOptions>) -> Result<Rows> {
-    let fields = columns.iter().zip(options);
-    let fields = fields.map(|(column, options)| SortField::new_with_options(column.data_type().clone(), options));
-    Ok(RowConverter::new(fields.collect())?.convert_columns(columns)?)
+pub fn encode_order(order: &[OrderColumn], columns: &[ArrayRef]) -> Result<Option<Rows>> {
+    if order.is_empty() {
+        return Ok(None);
+    }
+    let (mut fields, mut keys) = (Vec::new(), Vec::new());
+    for &OrderColumn { index, descending, nulls_first } in order {
+        let column = &columns[index as usize];
+        fields.push(SortField::new_with_options(column.data_type().clone(), SortOptions { descending, nulls_first }));
+        keys.push(Arc::clone(column));
+    }
+    Ok(Some(RowConverter::new(fields)?.convert_columns(&keys)?))
 }
 
 /// See the module.

@@ -9,7 +9,7 @@ use super::*;
 use crate::plan::salt::encode_keys;
 
 const ROWS: i64 = 900;
-const DESCENDING: SortOptions = SortOptions { descending: true, nulls_first: true };
+const DESCENDING: OrderColumn = OrderColumn { index: 0, descending: true, nulls_first: true };
 
 /// Two of three rows have the hot key NULL. The sort key has many ties and some NULLs.
 fn batch(ids: std::ops::Range<i64>) -> RecordBatch {
@@ -61,10 +61,10 @@ async fn a_piece_sees_its_neighbours_the_ends_and_the_totals_of_the_others() {
     let key = encode_keys(&numbers(vec![None])).unwrap().row(0).data().to_vec();
     // The first piece has only NULLs, and the second one no row.
     let bounds = numbers([99, 50, 30, 29, 10].map(Some).to_vec());
-    let bounds = encode_order(&bounds, [DESCENDING].into_iter()).unwrap();
+    let bounds = encode_order(&[DESCENDING], &bounds).unwrap().unwrap();
     let rows = cut(Cutting {
         partition_by: vec![0],
-        order_by: vec![OrderColumn { index: 1, descending: true, nulls_first: true }],
+        order_by: vec![OrderColumn { index: 1, ..DESCENDING }],
         hot_keys: vec![HotKey { key, bounds: bounds.iter().map(|bound| bound.data().to_vec()).collect() }],
         before: 3,
         after: 2,

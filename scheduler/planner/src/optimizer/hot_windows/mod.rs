@@ -11,11 +11,10 @@ mod split;
 use std::ptr;
 
 use ancho_common::{
-    plan::window_pieces::{HotKey, encode_order},
+    plan::window_pieces::{HotKey, OrderColumn, encode_order},
     tree::Tree,
 };
 use ancho_semantics::dialect::floats::is_key_function;
-use arrow::compute::SortOptions;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult},
     error::Result,
@@ -143,8 +142,9 @@ fn bounds(key: &FrequentKey, order: &[SortExpr], pieces: usize) -> Option<Vec<Ve
     if order.is_empty() {
         return Some(vec![Vec::new(); pieces.saturating_sub(1)]);
     }
-    let options = order.iter().map(|key| SortOptions { descending: !key.asc, nulls_first: key.nulls_first });
-    let rows = encode_order(&key.order, options).ok()?;
+    let sampled = (0_u32..).zip(order).take(key.order.len());
+    let sampled: Vec<OrderColumn> = sampled.map(|(index, own)| OrderColumn::of(index, own)).collect();
+    let rows = encode_order(&sampled, &key.order).ok()??;
     let mut sorted: Vec<&[u8]> = rows.iter().map(|row| row.data()).collect();
     sorted.sort_unstable();
     let mut bounds: Vec<&[u8]> = (0..pieces).map(|piece| sorted[piece * sorted.len() / pieces]).collect();

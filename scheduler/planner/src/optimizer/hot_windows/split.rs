@@ -107,7 +107,7 @@ impl Split<'_> {
         self.partition_by.push(column(PIECE_COLUMN));
         for key in calls.order_by {
             let (index, column) = self.key(&key.expr);
-            self.cutting.order_by.push(OrderColumn { index, descending: !key.asc, nulls_first: key.nulls_first });
+            self.cutting.order_by.push(OrderColumn::of(index, key));
             self.order_by.push(key.with_expr(column));
         }
     }
