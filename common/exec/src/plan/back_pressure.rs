@@ -2,9 +2,10 @@
 //!
 //! `RepartitionExec` reads on while any of its queues is empty, and spills what the pool refuses. The library puts it on top of
 //! a task, where it cannot be replaced. So a task's pool lets a full queue overdraw, and the first pace below holds its rows
-//! back until the consumer has taken as much. The nodes below that pace use the plain pool.
+//! back until the consumer has taken as much. The nodes below that pace use the plain pool. Each stage has a pace below
+//! the nodes that send its rows, so above it only queues can spill.
 //!
-//! Nobody waits for a consumer that has not begun to read, such as a join that is still at its build side.
+//! Nobody waits for a consumer that has not begun to read, such as a join that is still at its build side, or that has stopped.
 use std::{
     collections::{HashMap, HashSet},
     fmt,
@@ -27,23 +28,23 @@ use tokio::{sync::watch, time::timeout};
 
 use crate::operators::task_context;
 
-/// A consumer that takes nothing for so long may be waiting for another stream of the same producer. The task then spills.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// A consumer that takes nothing for so long may have ended, or wait for another stream of the same producer. Its queue spills
+/// until it reads again. It may also just be slow, so each such stall doubles the patience …
+const PATIENCE: Duration = Duration::from_millis(125);
+/// … and after so many, the task waits for nobody.
+const MAX_STALLS: u32 = 4;
 
 /// The queues of a task overdraw by at most the pool's limit divided by this.
 const OVERDRAFT_SHARE: usize = 8;
-
-/// How the library names the memory of a queue.
-const QUEUE: &str = "RepartitionExec[";
 
 #[derive(Debug, Default)]
 struct Backlog {
     /// Whether a pace holds rows back.
     is_paced: bool,
-    has_stalled: bool,
+    stalls: u32,
     /// The bytes that each full queue has beyond what the pool granted, by the ID of its memory consumer.
     overdrawn: HashMap<usize, usize>,
-    /// The queues whose consumers have taken a batch.
+    /// The queues whose consumers have taken a batch, and have not stalled since.
     read: HashSet<usize>,
 }
 
@@ -52,7 +53,7 @@ impl Backlog {
     fn overdraw(&mut self, queue: usize, bytes: usize, most: usize) -> bool {
         // An unread queue gets one batch. Only a batch in memory shows when its consumer begins.
         let may = self.is_paced
-            && !self.has_stalled
+            && self.stalls < MAX_STALLS
             && (self.read.contains(&queue) || !self.overdrawn.contains_key(&queue))
             && self.overdrawn.values().sum::<usize>() + bytes <= most;
         if may {
@@ -69,6 +70,20 @@ impl Backlog {
             self.overdrawn.insert(queue, owed - bytes);
         }
         true
+    }
+
+    fn must_wait(&self) -> bool {
+        self.stalls < MAX_STALLS && self.overdrawn.keys().any(|queue| self.read.contains(queue))
+    }
+
+    /// Ends the wait for the overdrawn queues. Returns false if another stream has done so.
+    fn stall(&mut self) -> bool {
+        let is_waiting = self.must_wait();
+        if is_waiting {
+            self.stalls += 1;
+            self.read.retain(|queue| !self.overdrawn.contains_key(queue));
+        }
+        is_waiting
     }
 }
 
@@ -131,20 +146,18 @@ async fn held_back(
     patience: Duration,
 ) -> Result<RecordBatch> {
     let (batch, mut changes) = (batch?, backlog.subscribe());
-    while must_wait(&mut changes) {
-        if timeout(patience, changes.changed()).await.is_err() {
-            backlog.send_modify(|backlog| {
-                backlog.has_stalled = true;
-                backlog.overdrawn.clear();
-            });
+    while let Some(wait) = longest_wait(&mut changes, patience) {
+        if timeout(wait, changes.changed()).await.is_err() {
+            backlog.send_if_modified(Backlog::stall);
         }
     }
     Ok(batch)
 }
 
-fn must_wait(changes: &mut watch::Receiver<Backlog>) -> bool {
+/// `None` if rows may pass.
+fn longest_wait(changes: &mut watch::Receiver<Backlog>, patience: Duration) -> Option<Duration> {
     let backlog = changes.borrow_and_update();
-    backlog.overdrawn.keys().any(|queue| backlog.read.contains(queue))
+    backlog.must_wait().then(|| patience * 2_u32.pow(backlog.stalls))
 }
 
 impl fmt::Display for QueuePool {
@@ -173,7 +186,7 @@ impl MemoryPool for QueuePool {
     fn shrink(&self, reservation: &MemoryReservation, bytes: usize) {
         self.inner.shrink(reservation, bytes);
         let consumer = reservation.consumer();
-        if consumer.name().starts_with(QUEUE) {
+        if consumer.can_spill() {
             self.backlog.send_if_modified(|backlog| backlog.repay(consumer.id(), bytes));
         }
     }
@@ -181,7 +194,7 @@ impl MemoryPool for QueuePool {
     fn try_grow(&self, reservation: &MemoryReservation, bytes: usize) -> Result<()> {
         let Err(refusal) = self.inner.try_grow(reservation, bytes) else { return Ok(()) };
         let consumer = reservation.consumer();
-        if consumer.name().starts_with(QUEUE)
+        if consumer.can_spill()
             && let MemoryLimit::Finite(limit) = self.inner.memory_limit()
             && self.backlog.send_if_modified(|backlog| backlog.overdraw(consumer.id(), bytes, limit / OVERDRAFT_SHARE))
         {
@@ -236,6 +249,10 @@ mod tests {
         (RepartitionExec::try_new(paced, partitioning).unwrap(), context)
     }
 
+    fn stalls(context: &TaskContext) -> u32 {
+        context.memory_pool().downcast_ref::<QueuePool>().unwrap().backlog.borrow().stalls
+    }
+
     /// Yields so many times after each batch. Returns the number of rows, and the most that the pool held.
     async fn consume(mut batches: SendableRecordBatchStream, context: &TaskContext, yields: usize) -> (usize, usize) {
         let (mut rows, mut peak) = (0_usize, 0_usize);
@@ -267,6 +284,7 @@ mod tests {
         let rows = begun + consume(first, &context, 0).await.0 + consume(second, &context, 0).await.0;
         assert_eq!((rows, context.memory_pool().reserved()), (ROWS, 0));
         assert!(shuffle.metrics().unwrap().spilled_rows() > Some(0));
+        assert!(stalls(&context) > 0);
     }
 
     #[tokio::test]
@@ -276,7 +294,20 @@ mod tests {
         let rows = consume(first, &context, 0).await.0 + consume(second, &context, 0).await.0;
         assert_eq!((rows, context.memory_pool().reserved()), (ROWS, 0));
         assert!(shuffle.metrics().unwrap().spilled_rows() > Some(0));
-        assert!(!context.memory_pool().downcast_ref::<QueuePool>().unwrap().backlog.borrow().has_stalled);
+        assert_eq!(stalls(&context), 0);
+    }
+
+    #[test]
+    fn a_consumer_that_stalled_is_waited_for_again_once_it_reads_but_not_for_ever() {
+        let mut backlog = Backlog { is_paced: true, ..Backlog::default() };
+        backlog.repay(0, 1);
+        assert!(backlog.overdraw(0, 50, 100));
+        for _ in 0..MAX_STALLS {
+            assert!(backlog.must_wait() && backlog.stall());
+            assert!(!backlog.must_wait() && !backlog.stall() && !backlog.overdraw(0, 1, 100));
+            assert!(backlog.repay(0, 1));
+        }
+        assert!(!backlog.must_wait() && !backlog.overdraw(1, 1, 100));
     }
 
     #[test]
@@ -284,11 +315,12 @@ mod tests {
         let queues = QueuePool::new(Arc::new(GreedyMemoryPool::new(800)), PATIENCE);
         let backlog = Arc::clone(&queues.backlog);
         let pool: Arc<dyn MemoryPool> = Arc::new(queues);
-        let [queue, sort] = ["RepartitionExec[0]", "Sort"].map(|name| MemoryConsumer::new(name).register(&pool));
+        let [queue, other] =
+            [true, false].map(|spills| MemoryConsumer::new("test").with_can_spill(spills).register(&pool));
         queue.try_grow(800).unwrap();
         assert!(queue.try_grow(1).is_err());
         backlog.send_modify(|backlog| backlog.is_paced = true);
-        assert!(sort.try_grow(1).is_err() && queue.try_grow(100).is_ok() && queue.try_grow(1).is_err());
+        assert!(other.try_grow(1).is_err() && queue.try_grow(100).is_ok() && queue.try_grow(1).is_err());
         queue.shrink(60);
         assert_eq!((pool.reserved(), backlog.borrow().overdrawn.values().sum::<usize>()), (840, 40));
         drop(queue);
