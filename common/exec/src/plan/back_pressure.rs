@@ -289,7 +289,7 @@ mod tests {
 
     #[tokio::test]
     async fn nobody_waits_for_a_consumer_that_has_not_begun() {
-        let (shuffle, context) = shuffle(PATIENCE);
+        let (shuffle, context) = shuffle(Duration::from_secs(10));
         let [first, second] = [0, 1].map(|stream| shuffle.execute(stream, Arc::clone(&context)).unwrap());
         let rows = consume(first, &context, 0).await.0 + consume(second, &context, 0).await.0;
         assert_eq!((rows, context.memory_pool().reserved()), (ROWS, 0));
