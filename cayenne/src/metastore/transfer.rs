@@ -7,6 +7,7 @@ use rusqlite::types::Value;
 use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params};
 use uuid::Uuid;
 
+use super::differences::raise_format;
 use super::read::WRITE_STATISTICS;
 use super::runs::insert_runs;
 use super::{FORMAT, Metastore, new_database, signed, unsigned};
@@ -236,7 +237,12 @@ impl Metastore {
         manifest: &PartitionManifest,
         runs: &[(String, RunRecord)],
     ) -> Result<Option<Connection>> {
-        new_database(dir, in_memory, "record a copy", |tx| fill(tx, manifest, runs))
+        // Pieces may have been linked from an older copy.
+        let has_pieces = !in_memory && manifest.files.iter().any(|file| file.is_in_pieces(dir));
+        new_database(dir, in_memory, "record a copy", |tx| {
+            fill(tx, manifest, runs)?;
+            if has_pieces { raise_format(tx) } else { Ok(()) }
+        })
     }
 
     /// Moves a complete new metastore into place, which is what makes a directory a partition.

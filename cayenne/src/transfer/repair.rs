@@ -171,9 +171,14 @@ fn replace(inner: &Inner, scratch: &Path, id: Uuid) -> Result<()> {
 fn move_into_place(scratch: &Path, dir: &Path, id: Uuid) -> Result<()> {
     create_directory(&dir.join(layout::FILES))?;
     let name = layout::file_name(id);
-    fs::rename(scratch.join(&name), dir.join(&name))
-        .map_err(|source| Error::io("move into place", dir.join(&name), source))?;
-    layout::remove_pieces(&dir.join(&name))
+    let path = dir.join(&name);
+    fs::rename(scratch.join(&name), &path).map_err(|source| Error::io("move into place", &path, source))?;
+    if layout::pieces(&path).iter().any(|piece| piece.exists()) {
+        // Or a power loss could leave the file in neither form.
+        layout::sync_directory(&dir.join(layout::FILES))?;
+        layout::remove_pieces(&path)?;
+    }
+    Ok(())
 }
 
 /// The directory of files may be new too.

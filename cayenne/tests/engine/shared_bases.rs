@@ -147,6 +147,11 @@ async fn check_files(partition: &Partition, what: &str) {
     assert!(scrub(partition).await.unwrap().is_empty(), "{what}");
 }
 
+fn metastore_format(dir: &Path) -> i64 {
+    let metastore = rusqlite::Connection::open(dir.join("partition.db")).unwrap();
+    metastore.query_row("SELECT value FROM settings WHERE key = 'format'", [], |row| row.get(0)).unwrap()
+}
+
 async fn restart(partition: Partition) -> Partition {
     partition.close();
     reopen(partition.dir(), PartitionOptions::default()).await
@@ -219,6 +224,7 @@ async fn copies_are_whole_and_a_full_compaction_erases_replaced_values_from_each
     assert!(path(&whole, "vortex").exists());
     let linked = install("linked", Some(partition.dir().to_path_buf())).await;
     assert!(path(&linked, "suffix").exists());
+    assert_eq!([whole.dir(), linked.dir()].map(metastore_format), [3, 5]);
     let cold = install("cold", Some(partition.dir().to_path_buf())).await;
     cold.set_cold_tier(Store::new().tier(u64::MAX));
     assert!(cold.offload(only_file(&cold)).await.unwrap());
@@ -260,6 +266,45 @@ async fn damage_to_either_piece_is_found_and_repaired_by_a_whole_file() {
         check(&newest(&partition), &rows, &what).await;
         check_files(&partition, &what).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_update_that_is_copied_finds_damage_in_the_former_file() {
+    let dir = TempDir::new().unwrap();
+    let (partition, update) = (table(dir.path()).await, Update { column: 0, one_in: 1, salt: 50 });
+    let (id, whole) = (only_file(&partition), path(&partition, "vortex"));
+    let saved = fs::read(&whole).unwrap();
+    // In a column that the update does not use.
+    corrupt(&whole, 0);
+    let copied = || {
+        let mut writer = begin(&partition);
+        writer.expect_copies();
+        writer
+    };
+    assert!(update.stage_with(&partition, copied()).await.is_err());
+    assert_eq!(partition.corrupt_files(), [id]);
+    repair_with(&partition, id, &saved).await.unwrap();
+    publish_next(&partition, update.stage_with(&partition, copied()).await.unwrap()).await;
+    assert!(path(&partition, "suffix").exists());
+    check(&newest(&partition), &update.after(&first_rows()), "after the repair").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn files_that_share_a_corrupt_base_are_each_found_and_repaired() {
+    let dir = TempDir::new().unwrap();
+    let (partition, mut rows) = (table(dir.path()).await, first_rows());
+    let first = only_file(&partition);
+    Update::of_a_tenth(0).commit(&partition, &mut rows).await;
+    let second = only_file(&partition);
+    let [base, suffix] = ["base", "suffix"].map(|piece| fs::read(path(&partition, piece)).unwrap());
+    corrupt(&path(&partition, "base"), 0);
+    assert_eq!(scrub(&partition).await.unwrap().len(), 2);
+    repair_with(&partition, first, &base).await.unwrap();
+    assert_eq!(scrub(&partition).await.unwrap().len(), 1);
+    repair_with(&partition, second, &[base, suffix].concat()).await.unwrap();
+    assert!(scrub(&partition).await.unwrap().is_empty());
+    check(&partition.pin(Some(1)).unwrap(), &first_rows(), "the former file").await;
+    check(&newest(&partition), &rows, "the derived file").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -376,10 +421,7 @@ async fn the_stored_fixture_opens() {
     }
     let dir = home.path().join("p");
     copy_directory(&fixture, &dir);
-    let format = "SELECT value FROM settings WHERE key = 'format'";
-    let metastore = rusqlite::Connection::open(dir.join("partition.db")).unwrap();
-    assert_eq!(metastore.query_row(format, [], |row| row.get::<_, i64>(0)).unwrap(), 5);
-    drop(metastore);
+    assert_eq!(metastore_format(&dir), 5);
     let partition = Partition::open(&dir, PartitionOptions::default()).unwrap();
     assert!(path(&partition, "suffix").exists());
     check(&newest(&partition), &Update::of_a_tenth(0).after(&first_rows()), "the fixture").await;

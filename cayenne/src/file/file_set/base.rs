@@ -1,5 +1,6 @@
 //! Decides whether a derived file [shares a base](crate::format::local_file) with its former file, and hashes that base once.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -32,6 +33,13 @@ impl Base {
             return Ok(None);
         }
         let hasher = match resumed(from, bytes) {
+            Some(hasher) if from.is_copied => {
+                // The copy would find damage only in the new file, which has no replica yet, and every retry would fail alike.
+                for range in ranges(bytes) {
+                    (from.read)(range).await?;
+                }
+                hasher
+            }
             Some(hasher) => hasher,
             None => hash(context, from, bytes).await?,
         };
@@ -47,10 +55,14 @@ fn resumed(from: &Derivation, bytes: u64) -> Option<FileHasher> {
     state.resume(&sums)
 }
 
+fn ranges(bytes: u64) -> impl Iterator<Item = Range<u64>> {
+    (0..bytes).step_by(COPIED_BYTES as usize).map(move |start| start..bytes.min(start + COPIED_BYTES))
+}
+
 async fn hash(context: &FileContext, from: &Derivation, bytes: u64) -> Result<FileHasher> {
     let mut hasher = FileHasher::default();
-    for start in (0..bytes).step_by(COPIED_BYTES as usize) {
-        let piece = (from.read)(start..bytes.min(start + COPIED_BYTES)).await?;
+    for range in ranges(bytes) {
+        let piece = (from.read)(range).await?;
         let hashing = tokio::task::spawn_blocking(move || {
             hasher.update(&piece);
             hasher
