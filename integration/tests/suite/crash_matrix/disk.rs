@@ -17,9 +17,7 @@ pub(super) fn check_tidy(partitions: &Path) -> anyhow::Result<()> {
     let mut seen = 0;
     for partition in fs::read_dir(partitions).with_context(|| partitions.display().to_string())? {
         let dir = partition?.path();
-        let there: BTreeSet<String> = fs::read_dir(dir.join("files"))?
-            .map(|entry| Ok(format!("files/{}", entry?.file_name().to_string_lossy())))
-            .collect::<std::io::Result<_>>()?;
+        let there = data_files(&dir)?;
         let metastore = Connection::open_with_flags(dir.join("partition.db"), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
         let mut named = metastore.prepare("SELECT path FROM files EXCEPT SELECT path FROM tail")?;
         let named = named.query_map([], |row| row.get(0))?.collect::<Result<BTreeSet<String>, _>>()?;
@@ -35,6 +33,33 @@ pub(super) fn check_tidy(partitions: &Path) -> anyhow::Result<()> {
     }
     ensure!(seen > 0, "{} holds no file at all", partitions.display());
     Ok(())
+}
+
+/// The data files of a partition. Two pieces count as the file that they make up; a stray piece keeps its own name.
+fn data_files(partition: &Path) -> anyhow::Result<BTreeSet<String>> {
+    let mut names: BTreeSet<String> = fs::read_dir(partition.join("files"))?
+        .map(|entry| Ok(format!("files/{}", entry?.file_name().to_string_lossy())))
+        .collect::<std::io::Result<_>>()?;
+    let stems: Vec<String> = names.iter().filter_map(|name| name.strip_suffix(".base")).map(str::to_owned).collect();
+    for stem in stems {
+        let [base, suffix, whole] = ["base", "suffix", "vortex"].map(|extension| format!("{stem}.{extension}"));
+        if names.contains(&suffix) && names.insert(whole) {
+            names.remove(&base);
+            names.remove(&suffix);
+        }
+    }
+    Ok(names)
+}
+
+/// Whether a data file of any partition shares a base.
+pub(super) fn has_pieces(partitions: &Path) -> anyhow::Result<bool> {
+    for partition in fs::read_dir(partitions)? {
+        let mut files = fs::read_dir(partition?.path().join("files"))?.flatten();
+        if files.any(|file| file.path().extension().is_some_and(|extension| extension == "suffix")) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// A disk of its own for a folder.

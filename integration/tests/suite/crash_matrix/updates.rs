@@ -8,7 +8,7 @@ mod full {
     use futures::future::try_join;
 
     use crate::{
-        crash_matrix::{VICTIM, arm, start_unarmed, wait_dead, wait_tidy},
+        crash_matrix::{VICTIM, arm, disk::has_pieces, start_unarmed, wait_dead, wait_tidy},
         faults::{
             wait_whole,
             wide::{Change, PATIENCE, Wide, as_of, version},
@@ -19,6 +19,7 @@ mod full {
         let client = cluster.client(0)?;
         // This leaves compaction nothing to meet the step with, and shows that the same update derives files.
         wide.change(&client, &[Change::Optimize, Change::DeleteByKey, Change::Values]).await?;
+        ensure!(has_pieces(&cluster.executor_dir(VICTIM).join("partitions"))?, "no derived file shares a base");
         arm(cluster, &format!("{step}:0:kill")).await?;
         cluster.wait_executors_ready().await?;
         wait_whole(&client).await?;

@@ -15,6 +15,8 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 const TRIES: usize = 3;
 const COLUMNS: &str = "k BIGINT PRIMARY KEY, g BIGINT, v BIGINT, note TEXT, \
                        p1 TEXT, p2 TEXT, p3 TEXT, p4 TEXT, p5 TEXT, p6 TEXT, p7 TEXT";
+/// A table of up to so many keys has noise in `p3` to `p7`, so that its files are large enough to share a base.
+const FEW_KEYS: i64 = 6_000;
 const CALLS: &str = "count(*), count(v), sum(v), min(v), max(v)";
 /// Values that the index is asked for: rows have them, had them, or will.
 const INDEXED: [i64; 5] = [-7, 7, 993, 1007, 2007];
@@ -76,7 +78,7 @@ impl Write {
 impl Wide {
     /// Two small partitions.
     pub(crate) async fn create(client: &Client, options: &str) -> Result<Self> {
-        Self::load(client, 6_000, options, "PARTITION BY (bucket(2, k))").await
+        Self::load(client, FEW_KEYS, options, "PARTITION BY (bucket(2, k))").await
     }
 
     pub(super) async fn load(client: &Client, keys: i64, options: &str, layout: &str) -> Result<Self> {
@@ -142,10 +144,19 @@ impl Wide {
         (0..8).map(|n| (self.turn * 37 + n * 701) % self.keys).collect()
     }
 
+    fn noisy_columns(&self) -> Range<i64> {
+        if self.keys <= FEW_KEYS { 3..8 } else { 0..0 }
+    }
+
     fn upsert(&mut self, keys: Range<i64>) -> Write {
+        let (mut columns, mut values) = (String::new(), String::new());
+        for n in self.noisy_columns() {
+            columns.push_str(&format!(", p{n}"));
+            values.push_str(&format!(", CAST((value * 2654435761 + {n}) * (value + {n}) % 1099511627689 AS TEXT)"));
+        }
         let sql = format!(
-            "INSERT INTO t (k, g, v, note, p1, p2) SELECT value, value % 100, value % 499, 'new', 'a' || value % 97, \
-             'b' || value % 7 FROM range({}, {})",
+            "INSERT INTO t (k, g, v, note, p1, p2{columns}) SELECT value, value % 100, value % 499, 'new', \
+             'a' || value % 97, 'b' || value % 7{values} FROM range({}, {})",
             keys.start, keys.end
         );
         let rows = keys.end.abs_diff(keys.start);
@@ -271,7 +282,7 @@ impl Wide {
         let select = |filter: &str, is_wanted: &dyn Fn(i64, &Row) -> bool| {
             let sql = format!("SELECT k, g, v, note, concat(p1, p2, p3, p4, p5, p6, p7) FROM {from} {filter}");
             let wanted = self.rows.iter().filter(|(k, row)| is_wanted(**k, row));
-            (sql, wanted.map(|(k, row)| row.texts(*k)).collect::<Vec<_>>())
+            (sql, wanted.map(|(k, row)| row.texts(*k, self.noisy_columns())).collect::<Vec<_>>())
         };
         let mut groups: BTreeMap<i64, Vec<Option<i64>>> = BTreeMap::new();
         for row in self.rows.values() {
@@ -298,8 +309,10 @@ impl Wide {
 }
 
 impl Row {
-    fn texts(&self, k: i64) -> Vec<String> {
-        vec![k.to_string(), self.g.to_string(), shown(self.v), self.note.clone(), format!("a{}b{}", k % 97, k % 7)]
+    fn texts(&self, k: i64, noisy_columns: Range<i64>) -> Vec<String> {
+        let mut others = format!("a{}b{}", k % 97, k % 7);
+        others.extend(noisy_columns.map(|n| ((k * 2_654_435_761 + n) * (k + n) % 1_099_511_627_689).to_string()));
+        vec![k.to_string(), self.g.to_string(), shown(self.v), self.note.clone(), others]
     }
 }
 
