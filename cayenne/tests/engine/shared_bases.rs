@@ -269,22 +269,17 @@ async fn damage_to_either_piece_is_found_and_repaired_by_a_whole_file() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_update_that_is_copied_finds_damage_in_the_former_file() {
+async fn an_update_finds_damage_in_the_former_file() {
     let dir = TempDir::new().unwrap();
     let (partition, update) = (table(dir.path()).await, Update { column: 0, one_in: 1, salt: 50 });
     let (id, whole) = (only_file(&partition), path(&partition, "vortex"));
     let saved = fs::read(&whole).unwrap();
     // In a column that the update does not use.
     corrupt(&whole, 0);
-    let copied = || {
-        let mut writer = begin(&partition);
-        writer.expect_copies();
-        writer
-    };
-    assert!(update.stage_with(&partition, copied()).await.is_err());
+    assert!(update.stage(&partition).await.is_err());
     assert_eq!(partition.corrupt_files(), [id]);
     repair_with(&partition, id, &saved).await.unwrap();
-    publish_next(&partition, update.stage_with(&partition, copied()).await.unwrap()).await;
+    publish_next(&partition, update.stage(&partition).await.unwrap()).await;
     assert!(path(&partition, "suffix").exists());
     check(&newest(&partition), &update.after(&first_rows()), "after the repair").await;
 }

@@ -33,14 +33,13 @@ impl Base {
             return Ok(None);
         }
         let hasher = match resumed(from, bytes) {
-            Some(hasher) if from.is_copied => {
-                // The copy would find damage only in the new file, which has no replica yet, and every retry would fail alike.
+            Some(hasher) => {
+                // Only a copy of the same file repairs damage, and the new file has none yet.
                 for range in ranges(bytes) {
                     (from.read)(range).await?;
                 }
                 hasher
             }
-            Some(hasher) => hasher,
             None => hash(context, from, bytes).await?,
         };
         Ok(Some(Self { path, hasher }))

@@ -49,8 +49,6 @@ pub(crate) struct Derivation {
     pub(crate) read: ReadBytes,
     /// The new file may be in pieces.
     pub(crate) may_share: bool,
-    /// It goes to a replica or a journal.
-    pub(crate) is_copied: bool,
     /// The columns that are not copied, in order.
     pub(crate) encoded: Vec<usize>,
     /// Those that hold timestamps as integers, by their place among them.

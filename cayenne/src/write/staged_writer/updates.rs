@@ -369,8 +369,7 @@ impl StagedWriter {
         // The cold tier uploads whole files, also from a full disk.
         let inner = &self.partition.inner;
         let may_share = inner.cold_tier().is_none() && !inner.damage.lock().contains(&former.id);
-        let from =
-            Derivation { former, read, may_share, is_copied: self.is_copied, encoded, integers, indexes, statistics };
+        let from = Derivation { former, read, may_share, encoded, integers, indexes, statistics };
         let rows = updated_rows(&waiting.pin, (positions, &from.decoded()), (assigned, columns))?;
         Box::pin(self.files.derive(from, rows)).await
     }
