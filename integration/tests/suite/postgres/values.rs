@@ -5,7 +5,7 @@ use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::Result;
 use bytes::Bytes;
 use futures::{SinkExt, TryStreamExt};
-use tokio_postgres::{Client, types::Type};
+use tokio_postgres::{Client, error::ErrorPosition, types::Type};
 
 use super::harness::{connect, rows};
 
@@ -58,6 +58,26 @@ async fn a_failed_copy_writes_nothing(client: &Client) -> Result<()> {
     Ok(())
 }
 
+/// `^` stands before the position.
+async fn errors_of_copy_have_their_position(client: &Client) {
+    for marked in [
+        "COPY t (k, ^nope) FROM STDIN",
+        "COPY t (k, s,\n  ^k) FROM STDIN",
+        "COPY t (k, ^nope, nope) TO STDOUT",
+        "COPY ^nope TO STDOUT",
+        "COPY t FROM STDIN (FORMAT csv, ^nope 1)",
+        "COPY t\nFROM STDIN (HEADER, ^HEADER)",
+        "COPY t FROM STDIN (FORMAT csv ^]",
+        "COPY t FROM STDIN ^WHERE k > 1",
+        "COPY t TO STDOUT CSV ^DELIMITER ';;'",
+        "COPY (SELECT 'é' AS k) TO STDOUT (FORMAT csv, ^FORCE_QUOTE (nope))",
+    ] {
+        let error = client.batch_execute(&marked.replace('^', "")).await.unwrap_err();
+        let expected = marked.chars().position(|own| own == '^').map(|at| ErrorPosition::Original(at as u32 + 1));
+        assert_eq!(error.as_db_error().unwrap().position(), expected.as_ref(), "{marked}: {error:?}");
+    }
+}
+
 async fn parameters_have_types(client: &Client) -> Result<()> {
     let inferred = client.prepare("SELECT $1::int2 FROM t WHERE k = ANY($2) OR u = $3 LIMIT $4").await?;
     assert_eq!(inferred.params(), [Type::INT2, Type::INT4_ARRAY, Type::UUID, Type::INT8]);
@@ -77,6 +97,7 @@ fn values_travel_in_both_directions() {
         client.batch_execute(&format!("CREATE TABLE t {COLUMNS}")).await?;
         every_format_keeps_the_values(&client).await?;
         a_failed_copy_writes_nothing(&client).await?;
+        errors_of_copy_have_their_position(&client).await;
         parameters_have_types(&client).await?;
         cluster.stop().await
     });

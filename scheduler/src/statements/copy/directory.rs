@@ -10,12 +10,17 @@ use ancho_common::{
 };
 use ancho_planner::{attempt::Attempt, file_write::writing_files, refusal::PlanResult, write::is_sorted};
 use arrow::datatypes::SchemaRef;
-use datafusion::{logical_expr::LogicalPlan, physical_plan::EmptyRecordBatchStream};
+use datafusion::{
+    logical_expr::{LogicalPlan, sqlparser::ast::Ident},
+    physical_plan::EmptyRecordBatchStream,
+    sql::planner::IdentNormalizer,
+};
 use futures::TryStreamExt;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
 use uuid::Uuid;
 
 use super::{Copy, partitioned};
+use crate::statements::positions::checked;
 
 /// Readers of a directory skip names that begin with an underscore.
 const MANIFEST: &str = "_manifest.json";
@@ -88,9 +93,14 @@ impl NewDirectory {
             schema: Arc::clone(&schema),
         });
         let mut written = Vec::new();
-        if !copy.partition_by.is_empty() {
-            let layout = HiveLayout::new(&schema, &copy.partition_by)?;
-            let rows = attempt.stream(partitioned::sorted(rows, &layout)?).await?;
+        if let Some(first) = copy.partition_by.first() {
+            let layout_of = |some: &[Ident]| {
+                let names = some.iter().map(|name| IdentNormalizer::default().normalize(name.clone()));
+                HiveLayout::new(&schema, &Vec::from_iter(names))
+            };
+            let layout = checked(&copy.partition_by, |name| name.span, layout_of)?;
+            let rows = partitioned::sorted(rows, &layout).map_err(|error| error.at(first.span))?;
+            let rows = attempt.stream(rows).await?;
             written = Box::pin(partitioned::write(&target, &layout, rows)).await?;
         } else if is_sorted(&rows) {
             let rows = attempt.stream(rows).await?;

@@ -20,14 +20,11 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::names::Names;
 use ancho_sql::{parse::statement::standard, passes};
 use arrow::record_batch::RecordBatch;
-use datafusion::{
-    logical_expr::sqlparser::{
-        ast::{Ident, ObjectName, Query, Statement as Sql},
-        keywords::Keyword,
-        parser::{IsOptional, Parser, ParserError},
-        tokenizer::{Span, Token},
-    },
-    sql::planner::IdentNormalizer,
+use datafusion::logical_expr::sqlparser::{
+    ast::{Ident, ObjectName, Query, Spanned, Statement as Sql},
+    keywords::Keyword,
+    parser::{IsOptional, Parser, ParserError},
+    tokenizer::{Span, Token},
 };
 
 use super::positions::checked;
@@ -46,7 +43,7 @@ pub struct Copy {
     files: SourceSpec,
     style: Style,
     /// The columns that name Hive directories.
-    partition_by: Vec<String>,
+    partition_by: Vec<Ident>,
 }
 
 /// What is copied.
@@ -90,13 +87,13 @@ impl Copy {
     /// `Invalid`, saying what is expected, or which option is wrong.
     pub fn parse(sql: &str) -> Result<Self> {
         let wrong = |e: ParserError| Error::invalid(e.to_string());
-        let found = standard(sql, |parser| read(&mut parser.parser).map_err(wrong))?;
-        let Read { mut what, from, location, options, partition_by } =
-            found.ok_or_else(|| Error::invalid(NO_STREAM))?;
-        if from && !partition_by.is_empty() {
-            return Err(Error::invalid(
-                "partition_by is an option of COPY TO; COPY FROM finds Hive directories itself",
-            ));
+        let Read { mut what, from, location: (location, span), options, partition_by } = standard(sql, |parser| {
+            let found = read(&mut parser.parser).map_err(wrong)?;
+            found.ok_or_else(|| Error::invalid(NO_STREAM).at(parser.parser.peek_token_ref().span))
+        })?;
+        if from && let Some(first) = partition_by.first() {
+            let text = "partition_by is an option of COPY TO; COPY FROM finds Hive directories itself";
+            return Err(Error::invalid(text).at(first.span));
         }
         if let What::Query(query) = what {
             let mut statement = Sql::Query(query);
@@ -104,14 +101,18 @@ impl Copy {
             let Sql::Query(query) = statement else { return Err(Error::internal("the query of COPY is no query")) };
             what = What::Query(query);
         }
-        if from && matches!(what, What::Query(_)) {
-            return Err(Error::invalid("COPY FROM needs a table: COPY t FROM 'location'"));
+        if from && let What::Query(query) = &what {
+            return Err(Error::invalid("COPY FROM needs a table: COPY t FROM 'location'").at(query.span()));
         }
-        let (files, style) = checked(
-            &options,
-            |option| option.1,
-            |some| style::files_and_style(&location, some.iter().map(|option| option.0.clone()).collect(), from),
-        )?;
+        let check = |some: &[((String, String), Span)]| -> Result<(SourceSpec, Style)> {
+            let (files, style) =
+                style::files_and_style(&location, some.iter().map(|option| option.0.clone()).collect(), from)?;
+            if !from {
+                to::check(&files, style, !partition_by.is_empty())?;
+            }
+            Ok((files, style))
+        };
+        let (files, style) = checked(&options, |option| option.1, check).map_err(|error| error.at(span))?;
         Ok(Self { what, from, files, style, partition_by })
     }
 
@@ -128,9 +129,9 @@ impl Copy {
 struct Read {
     what: What,
     from: bool,
-    location: String,
+    location: (String, Span),
     options: Vec<((String, String), Span)>,
-    partition_by: Vec<String>,
+    partition_by: Vec<Ident>,
 }
 
 /// `None` for `STDIN` and `STDOUT`.
@@ -151,7 +152,7 @@ fn read(parser: &mut Parser<'_>) -> Result<Option<Read>, ParserError> {
     if parser.peek_one_of_keywords(&[Keyword::STDIN, Keyword::STDOUT]).is_some() {
         return Ok(None);
     }
-    let location = parser.parse_literal_string()?;
+    let location = (parser.parse_literal_string()?, parser.get_current_token().span);
     let (mut options, mut partition_by) = (Vec::new(), Vec::new());
     if parser.parse_keywords(&[Keyword::STORED, Keyword::AS]) {
         let span = parser.peek_token_ref().span;
@@ -191,12 +192,11 @@ fn read(parser: &mut Parser<'_>) -> Result<Option<Read>, ParserError> {
 }
 
 /// One name, or several in parentheses.
-fn column_names(parser: &mut Parser<'_>) -> Result<Vec<String>, ParserError> {
-    let names = match parser.peek_token().token {
-        Token::LParen => parser.parse_parenthesized_column_list(IsOptional::Mandatory, false)?,
-        _ => vec![parser.parse_identifier()?],
-    };
-    Ok(names.into_iter().map(|name| IdentNormalizer::default().normalize(name)).collect())
+fn column_names(parser: &mut Parser<'_>) -> Result<Vec<Ident>, ParserError> {
+    match parser.peek_token().token {
+        Token::LParen => parser.parse_parenthesized_column_list(IsOptional::Mandatory, false),
+        _ => Ok(vec![parser.parse_identifier()?]),
+    }
 }
 
 /// Values in brackets or parentheses. `None` if neither follows.

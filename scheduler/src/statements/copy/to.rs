@@ -2,7 +2,7 @@
 use ancho_common::{
     error::{Error, Result},
     object_stores::NewFile,
-    plan::file_write::write_file,
+    plan::file_write::{Style, write_file},
     spec::source::{Compression, ReadOptions, SourceSpec, data_format::Format},
 };
 use ancho_frontend::caller::Caller;
@@ -37,7 +37,6 @@ impl StatementContext {
         let (query, options) = (&query, &write_options(&copy.files)?);
         let doing = &format!("copying to {}", copy.files.from);
         if NewDirectory::is_named_by(&copy.files.from) || !copy.partition_by.is_empty() {
-            style::check_for_directory(copy.style)?;
             let directory = caller.unless_gone(Box::pin(NewDirectory::create(&copy.files, options))).await?;
             let target = &directory;
             let written = Box::pin(self.attempts(|_, attempt| async move {
@@ -85,6 +84,12 @@ impl StatementContext {
         }
         Ok((plan, portable))
     }
+}
+
+/// Refuses the options that have no effect on writing these files.
+pub(super) fn check(files: &SourceSpec, style: Style, is_partitioned: bool) -> Result<()> {
+    write_options(files)?;
+    if NewDirectory::is_named_by(&files.from) || is_partitioned { style::check_for_directory(style) } else { Ok(()) }
 }
 
 /// The options of a file to be written, with the compression that its name implies.

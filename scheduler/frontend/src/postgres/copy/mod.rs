@@ -20,7 +20,9 @@ use arrow::{
     array::RecordBatch,
     datatypes::{Schema, SchemaRef},
 };
-use datafusion::{error::DataFusionError, physical_plan::stream::RecordBatchStreamAdapter};
+use datafusion::{
+    error::DataFusionError, logical_expr::sqlparser::tokenizer::Span, physical_plan::stream::RecordBatchStreamAdapter,
+};
 use futures::{
     Stream, TryStreamExt, future,
     stream::{self, BoxStream},
@@ -34,7 +36,7 @@ use self::{
 };
 use crate::{
     caller::RequestId,
-    positions::moved,
+    positions::{at_offset, moved},
     service::{CopiedTable, Ingest, WhereMissing, WhereThere},
     statements::Statements,
 };
@@ -60,12 +62,10 @@ impl CopyStatement {
     pub(crate) async fn start(&self, statements: &Statements, transaction: Option<String>) -> Result<Started> {
         let (columns, transfer) = match &self.rows {
             Rows::IntoTable(target) => self.start_in(statements, target, transaction).await?,
-            Rows::OfQuery(query, start) => {
-                let started = self.start_out(statements, query, transaction).await;
-                started.map_err(|error| moved(error, query, &self.sql, |at| start + at))?
-            }
+            Rows::OfQuery(query, _) => self.start_out(statements, query, transaction).await?,
             Rows::OfTable(target) => {
-                let query = query_of(statements, target, transaction.as_deref()).await?;
+                let query =
+                    query_of(statements, target, transaction.as_deref()).await.map_err(|e| e.at_position(None))?;
                 self.start_out(statements, &query, transaction).await?
             }
         };
@@ -107,21 +107,34 @@ impl CopyStatement {
         query: &str,
         transaction: Option<String>,
     ) -> Result<(usize, Transfer)> {
-        let prepared = statements.prepare(query, transaction).await?;
+        let prepared = statements.prepare(query, transaction).await.map_err(|error| self.relocated(error, query))?;
         if prepared.schema.fields().is_empty() {
             let error = Error::unsupported("the statement inside of COPY must return rows");
-            return statements.checked(&self.sql, Err(error));
+            return statements.checked(&self.sql, Err(self.relocated(at_offset(error, query, 0), query)));
         }
         let zone = statements.context().settings.time_zone.as_deref();
         let writer = Box::new(statements.checked(&self.sql, Writer::new(&self.options, &prepared.schema, zone))?);
-        let batches = statements.run(prepared.handle).await?.rows;
+        let batches = statements.run(prepared.handle).await.map_err(|error| self.relocated(error, query))?.rows;
         Ok((prepared.schema.fields().len(), Transfer::Out(CopyOut { writer, batches, rows: 0 })))
+    }
+
+    /// Moves an error of the query that gives the rows into the statement.
+    fn relocated(&self, error: Error, query: &str) -> Error {
+        match &self.rows {
+            Rows::OfQuery(_, start) => moved(error, query, &self.sql, |at| start + at),
+            Rows::OfTable(target) | Rows::IntoTable(target) => {
+                let unknown = error.unresolved_name().map(|name| name.trim_matches('"'));
+                let column = target.columns.iter().find(|(name, _)| unknown == Some(name.as_str()));
+                error.at_position(None).at(column.map_or(Span::empty(), |(_, span)| *span))
+            }
+        }
     }
 }
 
 async fn query_of(statements: &Statements, target: &Target, transaction: Option<&str>) -> Result<String> {
     let quoted = |names: &[String]| names.iter().map(|name| quoted_identifier(name)).collect::<Vec<_>>();
-    let (name, mut columns) = (quoted(&target.name).join("."), target.columns.clone());
+    let name = quoted(&target.name).join(".");
+    let mut columns = Vec::from_iter(target.columns.iter().map(|(name, _)| name.clone()));
     if columns.is_empty() {
         // This checks that the user may see the columns.
         let all = statements.prepare(&format!("SELECT * FROM {name}"), transaction.map(str::to_owned)).await?.schema;
@@ -136,16 +149,16 @@ async fn query_of(statements: &Statements, target: &Target, transaction: Option<
 }
 
 /// The named columns, or all.
-fn listed(table: SchemaRef, names: &[String]) -> Result<SchemaRef> {
+fn listed(table: SchemaRef, names: &[(String, Span)]) -> Result<SchemaRef> {
     let mut fields = Vec::new();
-    for (position, name) in names.iter().enumerate() {
+    for (position, (name, span)) in names.iter().enumerate() {
         let Some((_, field)) = table.fields().find(name) else {
-            return Err(
-                Error::invalid(format!("column {name} does not exist, or is generated")).with(Condition::UnknownColumn)
-            );
+            let error = Error::invalid(format!("column {name} does not exist, or is generated"));
+            return Err(error.with(Condition::UnknownColumn).at(*span));
         };
-        if names[..position].contains(name) {
-            return Err(Error::invalid(format!("column {name} is listed twice")).with(Condition::DuplicateColumn));
+        if names[..position].iter().any(|(earlier, _)| earlier == name) {
+            let error = Error::invalid(format!("column {name} is listed twice"));
+            return Err(error.with(Condition::DuplicateColumn).at(*span));
         }
         fields.push(Arc::clone(field));
     }

@@ -6,9 +6,10 @@ use ancho_core::{
     postgres::Format,
 };
 use arrow::datatypes::Schema;
+use datafusion::logical_expr::sqlparser::tokenizer::Span;
 
-/// The options as they are written, each with its values.
-pub(super) type Written = BTreeMap<String, Vec<String>>;
+/// The options as they are written, each with its values and the span of its name.
+pub(super) type Written = BTreeMap<String, (Vec<String>, Span)>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layout {
@@ -38,22 +39,25 @@ pub(super) struct Options {
 
 impl Options {
     pub(super) fn new(written: Written, is_in: bool) -> Result<Self> {
-        let value = |name: &str| written.get(name).map(|values| values.join(","));
+        let value = |name: &str| written.get(name).map(|(values, _)| values.join(","));
+        let at = |name: &str| span_of(&written, &[name]);
         let word = |name: &str| value(name).map(|value| value.to_ascii_lowercase());
         let layout = match word("format").as_deref() {
             None | Some("text") => Layout::Text,
             Some("csv") => Layout::Csv,
             Some("binary") => Layout::Binary,
-            Some(other) => return Err(bad(format!("COPY format {other} is not known; use text, csv or binary"))),
+            Some(other) => {
+                return Err(bad(format!("COPY format {other} is not known; use text, csv or binary")).at(at("format")));
+            }
         };
-        written.keys().try_for_each(|name| check_applies(name, layout, is_in))?;
+        written.keys().try_for_each(|name| check_applies(name, layout, is_in).map_err(|error| error.at(at(name))))?;
         if !matches!(word("encoding").as_deref(), None | Some("utf8" | "utf-8" | "unicode")) {
-            return Err(Error::unsupported("COPY supports only the encoding UTF8"));
+            return Err(Error::unsupported("COPY supports only the encoding UTF8").at(at("encoding")));
         }
         let flag = |name: &str| match word(name).as_deref() {
             None | Some("false" | "off" | "0") => Ok(false),
             Some("" | "true" | "on" | "1") => Ok(true),
-            Some(_) => Err(syntax(format!("COPY option {name} must be true or false"))),
+            Some(_) => Err(syntax(format!("COPY option {name} must be true or false")).at(at(name))),
         };
         // Rows never need freezing here.
         flag("freeze")?;
@@ -64,9 +68,9 @@ impl Options {
         };
         let byte = |name: &str, default: u8| match value(name).as_deref().map(str::as_bytes) {
             None => Ok(default),
-            Some([b'\n' | b'\r']) => Err(bad(format!("the COPY {name} cannot be a line break"))),
+            Some([b'\n' | b'\r']) => Err(bad(format!("the COPY {name} cannot be a line break")).at(at(name))),
             Some([byte]) => Ok(*byte),
-            Some(_) => Err(Error::unsupported(format!("the COPY {name} must be one ASCII character"))),
+            Some(_) => Err(Error::unsupported(format!("the COPY {name} must be one ASCII character")).at(at(name))),
         };
         let (delimiter, null) = if layout == Layout::Csv { (b',', "") } else { (b'\t', "\\N") };
         let (delimiter, quote) = (byte("delimiter", delimiter)?, byte("quote", b'"')?);
@@ -82,11 +86,13 @@ impl Options {
             matches!(self.delimiter, b'\\' | b'.' | b'a'..=b'z' | b'0'..=b'9')
         };
         if is_taken {
-            return Err(bad(format!("the COPY delimiter cannot be {}", char::from(self.delimiter))));
+            let span = span_of(&self.written, &["delimiter", "quote"]);
+            return Err(bad(format!("the COPY delimiter cannot be {}", char::from(self.delimiter))).at(span));
         }
         if self.null.iter().any(|byte| [b'\n', b'\r', self.delimiter].contains(byte) || (is_csv && *byte == self.quote))
         {
-            return Err(bad("the COPY null string cannot hold a line break, the delimiter or the quote".to_owned()));
+            let text = "the COPY null string cannot hold a line break, the delimiter or the quote";
+            return Err(bad(text.to_owned()).at(span_of(&self.written, &["null", "delimiter"])));
         }
         Ok(self)
     }
@@ -98,18 +104,24 @@ impl Options {
     /// For each column, whether an option such as `force_quote` lists it.
     pub(super) fn listed(&self, option: &str, columns: &Schema) -> Result<Vec<bool>> {
         let mut listed = vec![false; columns.fields().len()];
-        for name in self.written.get(option).into_iter().flatten() {
+        let Some((names, span)) = self.written.get(option) else { return Ok(listed) };
+        for name in names {
             match columns.index_of(name) {
                 Ok(index) => listed[index] = true,
                 Err(_) if name == "*" => listed.fill(true),
                 Err(_) => {
                     let message = format!("{option} names the column {name}, which is not copied");
-                    return Err(Error::invalid(message).with(Condition::UnknownColumn));
+                    return Err(Error::invalid(message).with(Condition::UnknownColumn).at(*span));
                 }
             }
         }
         Ok(listed)
     }
+}
+
+/// That of the first of these options that is written.
+fn span_of(written: &Written, names: &[&str]) -> Span {
+    names.iter().find_map(|name| written.get(*name)).map_or(Span::empty(), |(_, span)| *span)
 }
 
 fn check_applies(name: &str, layout: Layout, is_in: bool) -> Result<()> {

@@ -10,15 +10,18 @@ use datafusion::logical_expr::sqlparser::{
     dialect::PostgreSqlDialect,
     keywords::Keyword,
     parser::{Parser, ParserError},
-    tokenizer::Token,
+    tokenizer::{Location, Span, Token, Tokenizer},
 };
 
 use super::options::{Options, Written, syntax};
+use crate::positions::at_offset;
 
 /// Most bytes of the column list, and of the options.
 const MAX_CLAUSE_BYTES: usize = 256 << 10;
 
 type Parsed<T> = std::result::Result<T, ParserError>;
+/// An entry of [`Written`].
+type Entry = (String, (Vec<String>, Span));
 
 /// A `COPY` whose rows travel on the connection.
 #[derive(Debug, Clone)]
@@ -40,7 +43,7 @@ pub(super) enum Rows {
 pub(super) struct Target {
     pub(super) name: Vec<String>,
     /// Empty for all.
-    pub(super) columns: Vec<String>,
+    pub(super) columns: Vec<(String, Span)>,
 }
 
 impl CopyStatement {
@@ -48,7 +51,7 @@ impl CopyStatement {
     pub fn parse(sql: &str) -> Result<Option<Self>> {
         let Some((subject, is_in, rest)) = split(sql) else { return Ok(None) };
         let mut written = Written::new();
-        let mut options = parse_all(rest, options)?;
+        let mut options = parse_all(sql, rest, options)?;
         let rows = match (significant(subject).next(), significant(subject).last()) {
             (Some(open), Some(close)) if open.is("(") && close.is(")") && !is_in => {
                 let start = subject.as_ptr().addr() - sql.as_ptr().addr() + open.start + 1;
@@ -56,14 +59,14 @@ impl CopyStatement {
             }
             _ => {
                 let (is_binary, target) =
-                    parse_all(subject, |parser| Ok((parser.parse_keyword(Keyword::BINARY), target(parser)?)))?;
-                options.extend(is_binary.then(|| ("format".to_owned(), vec!["binary".to_owned()])));
+                    parse_all(sql, subject, |parser| Ok((parser.parse_keyword(Keyword::BINARY), target(parser)?)))?;
+                options.extend(is_binary.then(|| ("format".to_owned(), (vec!["binary".to_owned()], Span::empty()))));
                 if is_in { Rows::IntoTable(target) } else { Rows::OfTable(target) }
             }
         };
-        for (name, values) in options {
-            if written.insert(name.clone(), values).is_some() {
-                return Err(syntax(format!("COPY option {name} is given twice")));
+        for (name, (values, span)) in options {
+            if let Some((_, former)) = written.insert(name.clone(), (values, span)) {
+                return Err(syntax(format!("COPY option {name} is given twice")).at(span).at(former));
             }
         }
         Ok(Some(Self { sql: sql.to_owned(), rows, options: Options::new(written, is_in)? }))
@@ -87,14 +90,27 @@ fn split(sql: &str) -> Option<(&str, bool, &str)> {
     ))
 }
 
-fn parse_all<T>(clause: &str, parse: impl FnOnce(&mut Parser<'_>) -> Parsed<T>) -> Result<T> {
+/// Parses a slice of `sql`, with the positions that its tokens have in `sql`.
+fn parse_all<T>(sql: &str, clause: &str, parse: impl FnOnce(&mut Parser<'_>) -> Parsed<T>) -> Result<T> {
     if clause.len() > MAX_CLAUSE_BYTES {
         return Err(Error::invalid("the columns or options of COPY exceed 256 KiB").with(Condition::LimitExceeded));
     }
-    if significant(clause).any(|token| token.is("where")) {
-        return Err(Error::unsupported("COPY with WHERE is not supported"));
+    let before = &sql[..clause.as_ptr().addr() - sql.as_ptr().addr()];
+    if let Some(word) = significant(clause).find(|token| token.is("where")) {
+        return Err(at_offset(Error::unsupported("COPY with WHERE is not supported"), sql, before.len() + word.start));
     }
-    let parsed = Parser::new(&PostgreSqlDialect {}).try_with_sql(clause).and_then(|mut parser| {
+    let (lines, columns) = (before.matches('\n').count(), before.chars().rev().take_while(|own| *own != '\n').count());
+    let shift = |at: &mut Location| {
+        at.column += if at.line == 1 { columns as u64 } else { 0 };
+        at.line += lines as u64;
+    };
+    let tokens = Tokenizer::new(&PostgreSqlDialect {}, clause).tokenize_with_location().map_err(|mut error| {
+        shift(&mut error.location);
+        ParserError::from(error)
+    });
+    let parsed = tokens.and_then(|mut tokens| {
+        tokens.iter_mut().flat_map(|token| [&mut token.span.start, &mut token.span.end]).for_each(shift);
+        let mut parser = Parser::new(&PostgreSqlDialect {}).with_tokens_with_locations(tokens);
         let value = parse(&mut parser)?;
         while parser.consume_token(&Token::SemiColon) {}
         parser.expect_token(&Token::EOF).map(|_| value)
@@ -103,7 +119,11 @@ fn parse_all<T>(clause: &str, parse: impl FnOnce(&mut Parser<'_>) -> Parsed<T>) 
 }
 
 fn name(parser: &mut Parser<'_>) -> Parsed<String> {
-    parser.parse_identifier().map(|name| folded(&name))
+    name_and_span(parser).map(|(name, _)| name)
+}
+
+fn name_and_span(parser: &mut Parser<'_>) -> Parsed<(String, Span)> {
+    parser.parse_identifier().map(|name| (folded(&name), name.span))
 }
 
 fn target(parser: &mut Parser<'_>) -> Parsed<Target> {
@@ -111,7 +131,7 @@ fn target(parser: &mut Parser<'_>) -> Parsed<Target> {
     while parts.len() < 3 && parser.consume_token(&Token::Period) {
         parts.push(name(parser)?);
     }
-    Ok(Target { name: parts, columns: in_parentheses(parser, name)?.unwrap_or_default() })
+    Ok(Target { name: parts, columns: in_parentheses(parser, name_and_span)?.unwrap_or_default() })
 }
 
 fn in_parentheses<T>(parser: &mut Parser<'_>, item: fn(&mut Parser<'_>) -> Parsed<T>) -> Parsed<Option<Vec<T>>> {
@@ -133,7 +153,7 @@ fn value(parser: &mut Parser<'_>) -> Parsed<String> {
     Ok(text)
 }
 
-fn options(parser: &mut Parser<'_>) -> Parsed<Vec<(String, Vec<String>)>> {
+fn options(parser: &mut Parser<'_>) -> Parsed<Vec<Entry>> {
     let mut options = Vec::new();
     loop {
         let _ = parser.parse_one_of_keywords(&[Keyword::WITH, Keyword::USING]);
@@ -148,20 +168,20 @@ fn options(parser: &mut Parser<'_>) -> Parsed<Vec<(String, Vec<String>)>> {
     }
 }
 
-fn option(parser: &mut Parser<'_>) -> Parsed<(String, Vec<String>)> {
-    let option = name(parser)?;
+fn option(parser: &mut Parser<'_>) -> Parsed<Entry> {
+    let (option, span) = name_and_span(parser)?;
     let values = match in_parentheses(parser, value)? {
         Some(values) => values,
         None if matches!(parser.peek_token().token, Token::Comma | Token::RParen) => Vec::new(),
         None => vec![value(parser)?],
     };
-    Ok((option, values))
+    Ok((option, (values, span)))
 }
 
 /// The syntax without parentheses.
-fn old_option(parser: &mut Parser<'_>) -> Parsed<(String, Vec<String>)> {
-    let word = name(parser)?;
-    Ok(match word.as_str() {
+fn old_option(parser: &mut Parser<'_>) -> Parsed<Entry> {
+    let (word, span) = name_and_span(parser)?;
+    let (option, values) = match word.as_str() {
         "binary" | "csv" => ("format".to_owned(), vec![word]),
         "force" => {
             let not = if parser.parse_keyword(Keyword::NOT) { "not_" } else { "" };
@@ -172,5 +192,6 @@ fn old_option(parser: &mut Parser<'_>) -> Parsed<(String, Vec<String>)> {
             (word.trim_end_matches('s').to_owned(), vec![value(parser)?])
         }
         _ => (word, Vec::new()),
-    })
+    };
+    Ok((option, (values, span)))
 }
