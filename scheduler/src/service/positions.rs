@@ -48,8 +48,8 @@ fn is_about_stored_string(error: &Error, sql: &str) -> bool {
     is_unreadable && !significant(sql).any(|token| token.kind == Kind::Quoted && !token.text.starts_with('"'))
 }
 
-/// Adds a position to a missing table, or to a repeated name among the columns of a definition's query. A table is found
-/// in the text, so one that authorization hides reads exactly alike.
+/// Adds a position to a missing table, a taken name, or a repeated column or a parameter in a definition's query.
+/// A table is found in the text, so one that authorization hides reads exactly alike.
 pub(super) fn with_position(error: Error, sql: &str) -> Error {
     use Verb::{Copy, Delete, Insert, Merge, Select, Table, Update, Values, With};
     let verb = Verb::of(sql);
@@ -59,7 +59,14 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
         Some(Culprit::Name(table)) if reads && error.kind == ErrorKind::NotFound => {
             name_after(sql, table, &["from", "join", "into", "update", "using", "references", "copy"])
         }
-        None if creates && error.condition == Some(Condition::DuplicateColumn) => {
+        // What `COPY` finds taken is a file.
+        None if error.kind == ErrorKind::AlreadyExists && verb != Copy => {
+            let before = ["table", "view", "index", "constraint", "function", "to", "as"];
+            error.taken_name().and_then(|name| name_after(sql, name, &before))
+        }
+        None if creates
+            && matches!(error.condition, Some(Condition::DuplicateColumn | Condition::UnboundParameter)) =>
+        {
             query_text(sql).ok().map(|(query, at)| at + query.len() - skip_comments(&query).len())
         }
         _ => None,

@@ -128,20 +128,30 @@ impl AlterTable {
     pub fn create_index(index: ast::CreateIndex) -> Result<Self> {
         let supported =
             "write CREATE [UNIQUE] INDEX [name] ON t (a, b): an index is over columns and finds exact values";
-        let refused = |what: &str| Err(Error::unsupported(format!("{what}; {supported}")));
+        // Where a clause has no span, the table's name stands for it.
+        let table = index.table_name.span();
+        let refused = |what: &str, span| Err(Error::unsupported(format!("{what}; {supported}")).at(span).at(table));
         let plain =
             index.using.is_none() && index.include.is_empty() && index.predicate.is_none() && index.with.is_empty();
         let options = index.index_options.is_empty() && index.alter_options.is_empty();
         if !plain || !options || index.nulls_distinct == Some(false) || index.concurrently {
-            return refused("this form of CREATE INDEX is not supported");
+            let clause = index.with.iter().chain(&index.predicate).map(Spanned::span);
+            let span = index.include.iter().map(|column| column.span).chain(clause).next();
+            return refused("this form of CREATE INDEX is not supported", span.unwrap_or(table));
         }
         let Some(columns) = plain_columns(&index.columns) else {
-            return refused("an index is over columns, without an order");
+            let key = index.columns.iter().find(|&key| plain_columns(std::slice::from_ref(key)).is_none());
+            return refused(
+                "an index is over columns, without an order",
+                key.map_or(table, |key| key.column.expr.span()),
+            );
         };
         let name = match index.name.as_ref().map(|name| name.0.as_slice()) {
-            None => None,
+            None | Some([]) => None,
             Some([only]) => only.as_ident().map(folded),
-            Some(_) => return refused("an index is in the schema of its table, so its name has none"),
+            Some([.., last]) => {
+                return refused("an index is in the schema of its table, so its name has none", last.span());
+            }
         };
         let if_not_exists = index.if_not_exists;
         let operation = match name {

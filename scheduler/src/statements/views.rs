@@ -23,7 +23,7 @@ use ancho_sql::{
 use arrow::datatypes::{Field, Schema as ArrowSchema};
 use datafusion::{
     logical_expr::sqlparser::{
-        ast::{self, CreateTableOptions},
+        ast::{self, CreateTableOptions, Spanned},
         keywords::Keyword,
         tokenizer::{Location, Token},
     },
@@ -53,8 +53,11 @@ pub struct CreateView {
 impl CreateView {
     /// `text` is what `create` was parsed from.
     pub(super) fn of(create: &ast::CreateView, text: &str, names: &Names<'_>) -> Result<Self> {
+        let span = create.name.span();
         if create.materialized {
-            return Err(Error::unsupported("write CREATE [OR REPLACE] MATERIALIZED VIEW without further words"));
+            return Err(
+                Error::unsupported("write CREATE [OR REPLACE] MATERIALIZED VIEW without further words").at(span)
+            );
         }
         let refused = [
             (create.or_alter, "OR ALTER"),
@@ -68,14 +71,14 @@ impl CreateView {
             (create.columns.iter().any(|c| c.data_type.is_some() || c.options.is_some()), "column types or options"),
         ];
         if let Some((_, clause)) = refused.iter().find(|(given, _)| *given) {
-            return Err(Error::unsupported(format!("CREATE VIEW with {clause} is not supported")));
+            return Err(Error::unsupported(format!("CREATE VIEW with {clause} is not supported")).at(span));
         }
         if create.or_replace && create.if_not_exists {
-            return Err(Error::invalid("IF NOT EXISTS and OR REPLACE exclude each other; write one of them"));
+            return Err(Error::invalid("IF NOT EXISTS and OR REPLACE exclude each other; write one of them").at(span));
         }
         let mut name = create.name.clone();
-        names.created(&mut name, create.temporary)?;
-        let written = with_recursion(create, text, query_text(text)?.0)?;
+        names.created(&mut name, create.temporary).map_err(|error| error.at(span))?;
+        let written = with_recursion(create, text, query_text(text)?.0).map_err(|error| error.at(span))?;
         let new_form = versions::required_as_written(&create.query, &written);
         let sql = SqlDialect::parsing().view(written);
         Ok(Self {

@@ -51,7 +51,7 @@ impl Visitor for Check {
                 return ControlFlow::Break(Error::unsupported(format!(
                     "reading the WITH query {name} more than once is not supported, since random(), uuid() or TABLESAMPLE \
                      would give each use other rows; store it with CREATE TABLE … AS"
-                )));
+                )).at(table.alias.name.span));
             }
             volatile.push(name);
         }

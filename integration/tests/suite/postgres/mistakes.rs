@@ -27,7 +27,7 @@ pub(super) async fn differences(ancho: &Client, oracle: &Client) -> Vec<String> 
 /// Errors of the cluster state, the planner and an executor, on the tables of `mistakes.sql`.
 pub(super) async fn check_flight(flight: &Flight) -> Result<()> {
     for (sql, states, text) in [
-        ("CREATE SCHEMA errs", ["42P07", "42P06"], "schema errs already exists"),
+        ("CREATE SCHEMA errs", ["42P07", "42P06"], "schema errs already exists at Line: 1, Column: 15"),
         ("UPDATE errs.p SET age = 1, age = 2", ["42701", "42601"], "column age is set twice at Line: 1, Column: 28"),
         ("DELETE FROM errs.p WHERE name::int = 1 AND id < 2", ["22018", "22P02"], "'ann' cannot be read as Int32"),
         (

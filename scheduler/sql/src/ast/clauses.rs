@@ -21,7 +21,7 @@ use datafusion::{
     logical_expr::sqlparser::ast::{
         Cte, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
         FunctionArguments, GroupByExpr, GroupByWithModifier, Join, JoinConstraint, JoinOperator, NullTreatment,
-        ObjectName, PipeOperator, Query, Select, SelectItem, SetExpr, Statement, TableAlias, TableFactor,
+        ObjectName, PipeOperator, Query, Select, SelectItem, SetExpr, Spanned, Statement, TableAlias, TableFactor,
         TableWithJoins, TypedString, VisitorMut,
     },
 };
@@ -82,33 +82,33 @@ impl VisitorMut for CrossJoins {
 
 struct Resolve;
 
-/// A result as the outcome of a visit.
-fn flow(result: Result<()>) -> ControlFlow<Error> {
-    result.map_or_else(ControlFlow::Break, ControlFlow::Continue)
+/// A result as the outcome of visiting `node`. Most clauses have no span, so an error is at the node's start.
+fn flow(result: Result<()>, node: &impl Spanned) -> ControlFlow<Error> {
+    result.map_or_else(|error| ControlFlow::Break(error.at(node.span())), ControlFlow::Continue)
 }
 
 impl VisitorMut for Resolve {
     type Break = Error;
 
     fn pre_visit_statement(&mut self, statement: &mut Statement) -> ControlFlow<Error> {
-        flow(statements::of_statement(statement))
+        flow(statements::of_statement(statement), statement)
     }
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
-        flow(of_query(query))
+        flow(of_query(query), query)
     }
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
-        flow(of_select(select))
+        flow(of_select(select), select)
     }
 
     fn post_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<Error> {
         file_calls::call_for_file_name(table);
-        flow(of_table(table).and_then(|()| sampling::percentage_of(table).map(drop)))
+        flow(of_table(table).and_then(|()| sampling::percentage_of(table).map(drop)), table)
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
-        flow(match expr {
+        let result = match expr {
             Expr::Function(call) => of_call(call),
             Expr::Cast { data_type, .. } | Expr::TypedString(TypedString { data_type, .. }) => {
                 types::note_modifiers(data_type);
@@ -118,7 +118,8 @@ impl VisitorMut for Resolve {
                 refuse(&[(characters.len() > 1, "TRIM with more than two arguments")])
             }
             _ => Ok(()),
-        })
+        };
+        flow(result, expr)
     }
 }
 

@@ -79,10 +79,11 @@ impl Clause {
             };
             let before = previous(tokens, after("FOR", at).unwrap_or(at));
             // An alias is no table. Each clause makes one, so a chain of clauses would copy the name for each.
-            let name_end =
-                before.filter(|i| matches!(tokens[*i].token, Token::Word(_)) && after("AS", *i).is_none()).ok_or_else(
-                    || Error::invalid("AS OF goes behind the name of a table: FROM t FOR VERSION AS OF 5"),
-                )?;
+            let name_end = before
+                .filter(|i| matches!(tokens[*i].token, Token::Word(_)) && after("AS", *i).is_none())
+                .ok_or_else(|| {
+                Error::invalid("AS OF goes behind the name of a table: FROM t FOR VERSION AS OF 5").at(tokens[at].span)
+            })?;
             let mut name_start = name_end;
             while name_start >= 2
                 && tokens[name_start - 1].token == Token::Period

@@ -6,7 +6,7 @@ use ancho_core::error::{Condition, Error, Result};
 use ancho_semantics::asof;
 use datafusion::logical_expr::sqlparser::{
     keywords::Keyword,
-    tokenizer::{Token, TokenWithSpan},
+    tokenizer::{Span, Token, TokenWithSpan},
 };
 
 use super::{is, keyword};
@@ -21,6 +21,8 @@ struct Open {
     /// The parentheses around it.
     depth: usize,
     marker: &'static str,
+    /// That of `ASOF`.
+    span: Span,
     /// `MATCH_CONDITION` has been read, and `ON` may follow its parentheses.
     has_inequality: bool,
 }
@@ -32,7 +34,7 @@ pub(super) fn marked(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     let positions: Vec<usize> =
         (0..tokens.len()).filter(|at| !matches!(tokens[*at].token, Token::Whitespace(_))).collect();
     let words: Vec<&Token> = positions.iter().map(|at| &tokens[*at].token).collect();
-    let mut changes = replacements(&words)?.into_iter().peekable();
+    let mut changes = replacements(&words, |at| tokens[positions[at]].span)?.into_iter().peekable();
     let mut all = Vec::with_capacity(tokens.len());
     for (position, token) in tokens.into_iter().enumerate() {
         match changes.next_if(|(at, _)| positions[*at] == position) {
@@ -44,17 +46,19 @@ pub(super) fn marked(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
 }
 
 /// What to put in place of some words, in their order.
-fn replacements(words: &[&Token]) -> Result<Vec<(usize, Vec<Token>)>> {
+fn replacements(words: &[&Token], span: impl Fn(usize) -> Span) -> Result<Vec<(usize, Vec<Token>)>> {
     let (mut changes, mut open, mut depth, mut at) = (Vec::new(), Vec::<Open>::new(), 0_usize, 0);
     let word = Token::make_keyword;
     while let Some(&token) = words.get(at) {
         let next = words.get(at + 1).copied().unwrap_or(&Token::EOF);
         depth = (depth + usize::from(*token == Token::LParen)).saturating_sub(usize::from(*token == Token::RParen));
         match open.last_mut().filter(|join| join.depth >= depth) {
-            Some(join) if join.depth > depth || is(token, &["JOIN"]) => return Err(no_condition()),
+            Some(join) if join.depth > depth || is(token, &["JOIN"]) => return Err(no_condition(join)),
             Some(join) if join.has_inequality => {
                 if is(next, &["USING"]) {
-                    return Err(Error::unsupported("MATCH_CONDITION with USING is not supported; write ON"));
+                    return Err(
+                        Error::unsupported("MATCH_CONDITION with USING is not supported; write ON").at(span(at + 1))
+                    );
                 }
                 changes.extend(is(next, &["ON"]).then(|| (at + 1, vec![word("AND")])));
                 open.pop();
@@ -74,8 +78,8 @@ fn replacements(words: &[&Token]) -> Result<Vec<(usize, Vec<Token>)>> {
             }
             _ => {
                 if let Some(kind) = kind_at(words, at) {
-                    let (marker, ordinary) = form(kind)?;
-                    open.push(Open { depth, marker, has_inequality: false });
+                    let (marker, ordinary) = form(kind).map_err(|error| error.at(span(at)))?;
+                    open.push(Open { depth, marker, span: span(at), has_inequality: false });
                     changes.push((at, ordinary.split(' ').map(word).collect()));
                     changes.extend((1..=kind.len()).map(|offset| (at + offset, Vec::new())));
                     at += kind.len() + 1;
@@ -84,7 +88,7 @@ fn replacements(words: &[&Token]) -> Result<Vec<(usize, Vec<Token>)>> {
         }
         at += 1;
     }
-    if open.is_empty() { Ok(changes) } else { Err(no_condition()) }
+    open.last().map_or(Ok(changes), |join| Err(no_condition(join)))
 }
 
 /// The words between `ASOF` and `JOIN`, if such a join begins here.
@@ -115,8 +119,8 @@ fn form(kind: &[&Token]) -> Result<(&'static str, &'static str)> {
     }
 }
 
-fn no_condition() -> Error {
-    Error::invalid("ASOF JOIN needs ON, USING or MATCH_CONDITION").with(Condition::Syntax)
+fn no_condition(join: &Open) -> Error {
+    Error::invalid("ASOF JOIN needs ON, USING or MATCH_CONDITION").with(Condition::Syntax).at(join.span)
 }
 
 #[cfg(test)]

@@ -36,10 +36,11 @@ pub(super) fn mark(all: &mut Vec<TokenWithSpan>) -> Result<()> {
     let (mut depth, mut first, mut found) = (0, open + 1, None);
     for (at, token) in tokens.iter().enumerate().skip(open) {
         if depth == 1 && matches!(token, Token::Comma | Token::RParen) {
-            if let Some((parts, included)) = clause(&tokens[first..at])?
+            let span = all[places[first]].span;
+            if let Some((parts, included)) = clause(&tokens[first..at]).map_err(|error| error.at(span))?
                 && found.replace((places[first]..places[at], places[first + parts], included)).is_some()
             {
-                return Err(Error::unsupported("more than one LIKE in CREATE TABLE is not supported"));
+                return Err(Error::unsupported("more than one LIKE in CREATE TABLE is not supported").at(span));
             }
             first = at + 1;
         }

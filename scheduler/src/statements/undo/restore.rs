@@ -78,7 +78,8 @@ async fn evaluate(engine: &StatementContext, source: &Source) -> Result<Moment> 
         Source::Point(kind, sql) => (kind, sql),
     };
     let unknown = || Error::invalid(format!("the version or time must be a constant; {sql} is not"));
-    let Statement::Query(query) = Statement::parse(&format!("SELECT {sql} AS moment"))? else { return Err(unknown()) };
+    let parsed = Statement::parse(&format!("SELECT {sql} AS moment")).map_err(|error| error.at_position(None))?;
+    let Statement::Query(query) = parsed else { return Err(unknown()) };
     let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?.with_extension(Arc::new(Unlocated));
     let plan = attempt.logical(query, None).await?;
     let value = attempt.session().optimize(&plan)?.expressions().pop().ok_or_else(unknown)?;

@@ -81,6 +81,28 @@ impl Error {
         };
         Some(self.message.strip_prefix(start)?.split_once(end)?.0)
     }
+
+    /// The name that a definition cannot give, since it is taken.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn taken_name(&self) -> Option<&str> {
+        const ENDS: [&str; 4] = [" of table ", " already exists", " exists", " is the name of "];
+        const OBJECTS: [&str; 10] = [
+            "table ",
+            "view ",
+            "index ",
+            "column ",
+            "constraint ",
+            "schema ",
+            "function ",
+            "user ",
+            "API key ",
+            "workload class ",
+        ];
+        let end = ENDS.iter().filter_map(|end| self.message.find(*end)).min();
+        let subject = self.message[..end.filter(|_| self.kind == ErrorKind::AlreadyExists)?].rsplit(": ").next()?;
+        Some(OBJECTS.iter().find_map(|object| subject.strip_prefix(*object)).unwrap_or(subject))
+    }
 }
 
 /// `expected: an expression, found: ) at Line: 1, Column: 21`, which advice may follow.
