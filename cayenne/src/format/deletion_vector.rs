@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roaring::RoaringTreemap;
-use sha2::{Digest, Sha256};
+
+use super::hash::Sha256;
 
 /// The deleted positions of one file, at least one. Immutable; more deletes make a new vector.
 #[derive(Debug)]
@@ -40,6 +41,15 @@ pub(crate) struct EncodedVector {
 impl DeletionVector {
     pub(crate) fn new(positions: RoaringTreemap) -> Self {
         Self { positions, masks: Mutex::default() }
+    }
+
+    /// The vector that also deletes `more`. It shares the masks of the blocks that stay as they are.
+    pub(crate) fn with(&self, more: &RoaringTreemap) -> Self {
+        let mut positions = self.positions.clone();
+        positions |= more;
+        let mut masks = self.masks.lock().clone();
+        masks.retain(|&first, mask| more.range_cardinality(first..first + 64 * mask.len() as u64) == 0);
+        Self { positions, masks: Mutex::new(masks) }
     }
 
     /// How many rows are deleted.
@@ -86,11 +96,11 @@ impl DeletionVector {
 }
 
 fn checksum(file: &str, bytes: &[u8]) -> [u8; 32] {
-    let mut hasher = Sha256::new();
+    let mut hasher = Sha256::default();
     hasher.update(file.as_bytes());
-    hasher.update([0]);
+    hasher.update(&[0]);
     hasher.update(bytes);
-    hasher.finalize().into()
+    hasher.finish()
 }
 
 #[cfg(test)]
@@ -108,6 +118,18 @@ mod tests {
         let back = DeletionVector::decode("files/a.vortex", (1 << 33) + 1, &bytes, &sha256).unwrap();
         assert_eq!(back, vector);
         assert_eq!(back.rows(), 4);
+    }
+
+    #[test]
+    fn more_deletes_drop_only_the_masks_of_their_blocks() {
+        let before = vector(&[5]);
+        let blocks = [0, 128, 256, 384];
+        for first in blocks {
+            before.mask(first, || Some(Arc::from([0_u64; 2])));
+        }
+        let after = before.with(vector(&[127, 256]).positions());
+        assert_eq!(after, vector(&[5, 127, 256]));
+        assert_eq!(blocks.map(|first| after.mask(first, || None).is_some()), [false, true, false, true]);
     }
 
     #[test]

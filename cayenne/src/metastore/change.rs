@@ -4,6 +4,7 @@ use arrow::datatypes::Schema;
 use rusqlite::{Transaction, params};
 use uuid::Uuid;
 
+use super::differences::{KnownVectors, NewVector};
 use super::runs::insert_runs;
 use super::statistics::insert_statistics;
 use super::{Committed, Metastore, differences, refused, signed};
@@ -131,7 +132,6 @@ impl Metastore {
         now_ms: u64,
     ) -> Result<Committed> {
         let vectors = self.encode_vectors(change)?;
-        let superseded = self.differences(change)?;
         self.commit("publish a version", |tx| {
             let id = write_id.to_string();
             let version = signed(change.view.version);
@@ -140,7 +140,6 @@ impl Metastore {
                 params![id, version, counts.map(|counts| key_counts_text(&counts))],
             )?;
             run(tx, "DELETE FROM staged_deletes WHERE write_id = ?1", params![id])?;
-            differences::store(tx, change.view.generation, &superseded)?;
             apply(tx, change, &vectors)?;
             run(tx,
                 "UPDATE versions SET superseded_ms = ?2 WHERE version = ?1",
@@ -167,10 +166,8 @@ impl Metastore {
     pub(crate) fn replace(&mut self, files: &[FileRecord], change: &Change) -> Result<()> {
         let file_stats = self.file_stats(files)?;
         let vectors = self.encode_vectors(change)?;
-        let superseded = self.differences(change)?;
         self.commit_durably("replace files", |tx| {
             insert_files(tx, files, &file_stats)?;
-            differences::store(tx, change.view.generation, &superseded)?;
             apply(tx, change, &vectors)?;
             run(
                 tx,
@@ -212,8 +209,8 @@ impl Metastore {
     }
 
     /// Strikes what nothing needs any more.
-    pub(crate) fn expire(&mut self, expired: &Expired<'_>) -> Result<()> {
-        self.complete_before(&expired.vectors)?;
+    pub(crate) fn expire(&mut self, expired: &Expired<'_>, known: KnownVectors<'_>) -> Result<()> {
+        let vectors = self.plan_expiry(&expired.vectors, known)?;
         self.commit_durably("expire versions", |tx| {
             for version in expired.versions {
                 run(tx, "DELETE FROM versions WHERE version = ?1", params![signed(*version)])?;
@@ -231,14 +228,7 @@ impl Metastore {
                 run(tx, "DELETE FROM lookup_runs WHERE file = ?1", params![file])?;
                 run(tx, "DELETE FROM files WHERE path = ?1", params![file])?;
             }
-            for (file, added) in &expired.vectors {
-                run(
-                    tx,
-                    "DELETE FROM deletion_vectors WHERE file = ?1 AND added_generation = ?2",
-                    params![file, signed(*added)],
-                )?;
-            }
-            Ok(())
+            vectors.iter().try_for_each(|expiry| expiry.apply(tx))
         })
     }
 
@@ -296,11 +286,6 @@ impl Metastore {
         files.iter().map(encode).collect()
     }
 
-    fn encode_vectors(&self, change: &Change) -> Result<Vec<EncodedVector>> {
-        let vectors = change.vectors.iter();
-        vectors.map(|(file, vector)| self.encoded(&file.name, vector.encode(&file.name))).collect()
-    }
-
     pub(super) fn encoded(&self, file: &str, encoded: std::io::Result<EncodedVector>) -> Result<EncodedVector> {
         encoded.map_err(|source| Error::io("encode the deletion vector of", self.dir.join(file), source))
     }
@@ -342,7 +327,7 @@ fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -
 }
 
 /// Stamps files and deletion vectors with the generation of a change.
-fn apply(tx: &Transaction<'_>, change: &Change, vectors: &[EncodedVector]) -> rusqlite::Result<()> {
+fn apply(tx: &Transaction<'_>, change: &Change, vectors: &[NewVector]) -> rusqlite::Result<()> {
     // Only the newest vector of a file is open. Naming it saves a scan of those of all retained versions.
     const END_VECTOR: &str = "UPDATE deletion_vectors SET removed_generation = ?2
          WHERE file = ?1 AND removed_generation IS NULL
@@ -359,7 +344,10 @@ fn apply(tx: &Transaction<'_>, change: &Change, vectors: &[EncodedVector]) -> ru
             params![file.name, generation, signed(change.sequence)],
         )?;
     }
-    for ((file, vector), encoded) in change.vectors.iter().zip(vectors) {
+    if vectors.iter().any(|vector| vector.is_difference) {
+        differences::raise_format(tx)?;
+    }
+    for ((file, vector), NewVector { encoded, .. }) in change.vectors.iter().zip(vectors) {
         run(tx, END_VECTOR, params![file.name, generation])?;
         let rows = signed(vector.rows());
         run(

@@ -1,10 +1,12 @@
-//! Superseded deletion vectors that are stored as their difference from the file's next one, so that a retained version
-//! costs what its commit deleted. The first one raises the format, since older builds would take it for corrupt.
+//! Deletion vectors that are stored as their difference from the file's previous one, so that a commit writes what it
+//! deletes. The first one raises the format, since older builds would take it for corrupt.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use roaring::RoaringTreemap;
 use rusqlite::{Transaction, params};
+use uuid::Uuid;
 
 use super::{Metastore, cold, setting, signed, unsigned};
 use crate::error::Result;
@@ -12,48 +14,57 @@ use crate::format::deletion_vector::{DeletionVector, EncodedVector};
 use crate::format::encoding::{Blob, Checksum};
 use crate::format::layout;
 use crate::manifest::partition::ManifestFile;
-use crate::state::Change;
+use crate::state::{Change, Lifetime, VectorHistory};
 
 /// The format of a metastore that has had a difference. It includes that of cold files.
 pub(super) const DIFFERENCE_FORMAT: i64 = 5;
 
+/// Gives the vector that a generation added to a file, from memory.
+pub(crate) type KnownVectors<'a> = &'a dyn Fn(Uuid, u64) -> Option<Arc<DeletionVector>>;
+
+/// The message says what is wrong.
+type Checked<T> = std::result::Result<T, String>;
+
+/// The vector of the same file that a difference applies to.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Base {
+    Previous,
+    /// Read, and never written.
+    Next,
+}
+
+impl Base {
+    /// What the checksum of a difference covers instead of the file's name. That tells it from a whole vector.
+    fn label(self, file: &str, rows: u64) -> String {
+        match self {
+            Self::Previous => format!("{file} up to {rows}"),
+            Self::Next => format!("{file} after {rows}"),
+        }
+    }
+}
+
 /// The content of a row of `deletion_vectors`.
 pub(super) enum StoredVector {
     Whole(DeletionVector),
-    /// The positions that the next vector adds to this one, which has so many.
-    Difference(DeletionVector, u64),
+    /// The positions in which a vector of so many differs from its base.
+    Difference(Base, DeletionVector, u64),
 }
 
 impl StoredVector {
-    /// Checks the row of a vector of `rows` positions; the message says what is wrong.
-    pub(super) fn decode(
-        file: &str,
-        file_rows: u64,
-        rows: u64,
-        positions: &[u8],
-        sha256: &[u8],
-    ) -> std::result::Result<Self, String> {
+    /// Checks the row of a vector of `rows` positions.
+    pub(super) fn decode(file: &str, file_rows: u64, rows: u64, positions: &[u8], sha256: &[u8]) -> Checked<Self> {
+        let difference = |base: Base| {
+            let decoded = DeletionVector::decode(&base.label(file, rows), file_rows, positions, sha256);
+            decoded.ok().map(|difference| Self::Difference(base, difference, rows))
+        };
         match DeletionVector::decode(file, file_rows, positions, sha256) {
             Ok(vector) => counted(vector, rows).map(Self::Whole),
-            Err(detail) => DeletionVector::decode(&label(file, rows), file_rows, positions, sha256)
-                .map(|difference| Self::Difference(difference, rows))
-                .map_err(|_| detail),
-        }
-    }
-
-    /// The vector, given the next one of its file.
-    pub(super) fn whole(self, next: Option<&DeletionVector>) -> std::result::Result<DeletionVector, String> {
-        match (self, next) {
-            (Self::Whole(vector), _) => Ok(vector),
-            (Self::Difference(difference, rows), Some(next)) => {
-                counted(DeletionVector::new(next.positions() ^ difference.positions()), rows)
-            }
-            (Self::Difference(..), None) => Err("the one that superseded it is missing".to_owned()),
+            Err(detail) => difference(Base::Previous).or_else(|| difference(Base::Next)).ok_or(detail),
         }
     }
 }
 
-fn counted(vector: DeletionVector, rows: u64) -> std::result::Result<DeletionVector, String> {
+fn counted(vector: DeletionVector, rows: u64) -> Checked<DeletionVector> {
     if vector.rows() == rows {
         Ok(vector)
     } else {
@@ -61,49 +72,104 @@ fn counted(vector: DeletionVector, rows: u64) -> std::result::Result<DeletionVec
     }
 }
 
-/// What the checksum of a difference covers instead of the file's name. That tells it from a whole vector.
-fn label(file: &str, rows: u64) -> String {
-    format!("{file} after {rows}")
+/// Makes the history of a file from its rows, oldest first, without holding all its vectors whole at once.
+#[derive(Default)]
+pub(super) struct HistoryBuilder {
+    history: VectorHistory,
+    /// Differences from the next vector, with the number of positions of their own.
+    waiting: Vec<(DeletionVector, u64, Lifetime)>,
 }
 
-/// What replaces the newest vector of a file when a change supersedes it.
-pub(super) struct NewDifference<'a> {
+impl HistoryBuilder {
+    pub(super) fn push(&mut self, stored: StoredVector, lifetime: Lifetime) -> Checked<()> {
+        match stored {
+            StoredVector::Difference(Base::Previous, difference, rows) => {
+                let previous = self.history.newest().filter(|_| self.waiting.is_empty());
+                let previous = previous.ok_or_else(|| "the one that it superseded is missing".to_owned())?;
+                let vector = counted(DeletionVector::new(previous.positions() ^ difference.positions()), rows)?;
+                self.history.push(Arc::new(vector), lifetime, Some(difference.positions()));
+            }
+            StoredVector::Difference(Base::Next, difference, rows) => self.waiting.push((difference, rows, lifetime)),
+            StoredVector::Whole(vector) => {
+                let mut later = RoaringTreemap::new();
+                for (difference, ..) in &self.waiting {
+                    later ^= difference.positions();
+                }
+                for (difference, rows, lifetime) in self.waiting.drain(..) {
+                    let older = counted(DeletionVector::new(vector.positions() ^ &later), rows)?;
+                    self.history.push(Arc::new(older), lifetime, None);
+                    later ^= difference.positions();
+                }
+                self.history.push(Arc::new(vector), lifetime, None);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(self) -> Checked<VectorHistory> {
+        if self.waiting.is_empty() { Ok(self.history) } else { Err("the one that superseded it is missing".to_owned()) }
+    }
+}
+
+/// The row of a vector that a change adds.
+pub(super) struct NewVector {
+    pub(super) encoded: EncodedVector,
+    pub(super) is_difference: bool,
+}
+
+/// The vectors of a file that expire, by the generations that added them.
+pub(super) struct Expiry<'a> {
     file: &'a str,
-    rows: u64,
-    encoded: EncodedVector,
+    expired: BTreeSet<u64>,
+    /// Those that lose their base, each with the number of its positions.
+    whole: Vec<(u64, u64, EncodedVector)>,
+}
+
+impl Expiry<'_> {
+    pub(super) fn apply(&self, tx: &Transaction<'_>) -> rusqlite::Result<()> {
+        const DELETE: &str = "DELETE FROM deletion_vectors WHERE file = ?1 AND added_generation = ?2";
+        const REWRITE: &str = "UPDATE deletion_vectors SET rows = ?3, positions = ?4, sha256 = ?5 WHERE file = ?1 AND added_generation = ?2";
+        for added in &self.expired {
+            tx.prepare_cached(DELETE)?.execute(params![self.file, signed(*added)])?;
+        }
+        for (added, rows, EncodedVector { bytes, sha256 }) in &self.whole {
+            tx.execute(REWRITE, params![self.file, signed(*added), signed(*rows), bytes, sha256.as_slice()])?;
+        }
+        Ok(())
+    }
 }
 
 impl Metastore {
-    /// For the vectors that a change supersedes, where the difference is the smaller.
-    pub(super) fn differences<'a>(&self, change: &'a Change) -> Result<Vec<NewDifference<'a>>> {
-        let mut differences = Vec::new();
+    /// A difference where that is allowed and has fewer positions than its base, or else the whole vector.
+    pub(super) fn encode_vectors(&self, change: &Change) -> Result<Vec<NewVector>> {
+        let mut vectors = Vec::with_capacity(change.vectors.len());
         for (file, vector) in &change.vectors {
-            let Some(former) = change.former.get(&file.id) else { continue };
-            let (rows, difference) = (former.rows(), DeletionVector::new(vector.positions() ^ former.positions()));
-            if (1..rows).contains(&difference.rows()) {
-                let encoded = self.encoded(&file.name, difference.encode(&label(&file.name, rows)))?;
-                differences.push(NewDifference { file: &file.name, rows, encoded });
-            }
+            let (name, rows) = (&file.name, vector.rows());
+            let is_small = |difference: &DeletionVector| (1..rows - difference.rows()).contains(&difference.rows());
+            let difference = change.differences.get(&file.id);
+            let difference = difference.filter(|difference| change.stores_differences && is_small(difference));
+            let encoded = match difference {
+                Some(difference) => difference.encode(&Base::Previous.label(name, rows)),
+                None => vector.encode(name),
+            };
+            vectors.push(NewVector { encoded: self.encoded(name, encoded)?, is_difference: difference.is_some() });
         }
-        Ok(differences)
+        Ok(vectors)
     }
 
-    /// Gives the exported files of a generation whole vectors.
-    pub(super) fn complete_vectors(&self, files: &mut [ManifestFile], generation: u64) -> Result<()> {
+    /// Gives the exported files of a pinned generation whole vectors.
+    pub(super) fn complete_vectors(&self, files: &mut [ManifestFile], known: KnownVectors<'_>) -> Result<()> {
         if !self.has_differences()? {
             return Ok(());
         }
-        let superseded: HashSet<String> = self
-            .connection()?
-            .prepare("SELECT file FROM deletion_vectors WHERE added_generation <= ?1 AND ?1 < removed_generation")
-            .and_then(|mut select| select.query_map([signed(generation)], |row| row.get::<_, String>(0))?.collect())
-            .map_err(self.failed("export deletion vectors"))?;
         for file in files {
-            let name = layout::file_name(file.id);
-            if let Some(deleted) = &mut file.deleted
-                && superseded.contains(&name)
-            {
-                let vector = self.whole_vector(&name, deleted.added_generation)?;
+            let Some(deleted) = &mut file.deleted else { continue };
+            // Counting is cheaper than hashing, which the check of the manifest does.
+            let stored = RoaringTreemap::deserialize_from(deleted.positions.0.as_slice());
+            if stored.is_ok_and(|positions| positions.len() < deleted.rows) {
+                let name = layout::file_name(file.id);
+                let vector = known(file.id, deleted.added_generation);
+                let vector = vector.ok_or_else(|| self.bad_vector(&name, "it is missing"))?;
                 let EncodedVector { bytes, sha256 } = self.encoded(&name, vector.encode(&name))?;
                 (deleted.positions, deleted.sha256) = (Blob(bytes), Checksum(sha256));
             }
@@ -111,53 +177,64 @@ impl Metastore {
         Ok(())
     }
 
-    /// Stores those vectors whole that outlive their successors, as those of a pinned version may.
-    pub(super) fn complete_before(&mut self, expired: &[(&str, u64)]) -> Result<()> {
-        const BEFORE: &str =
-            "SELECT max(added_generation) FROM deletion_vectors WHERE file = ?1 AND added_generation < ?2";
-        if expired.is_empty() || !self.has_differences()? {
-            return Ok(());
+    /// What it takes to drop vectors, which are named by file and the generation that added them.
+    pub(super) fn plan_expiry<'a>(
+        &self,
+        vectors: &[(&'a str, u64)],
+        known: KnownVectors<'_>,
+    ) -> Result<Vec<Expiry<'a>>> {
+        let mut by_file: BTreeMap<&'a str, BTreeSet<u64>> = BTreeMap::new();
+        for &(file, added) in vectors {
+            by_file.entry(file).or_default().insert(added);
         }
-        let goes: HashSet<(&str, u64)> = expired.iter().copied().collect();
-        for &(file, added) in expired {
-            let before: Option<i64> = self
-                .connection()?
-                .prepare_cached(BEFORE)
-                .and_then(|mut select| select.query_row(params![file, signed(added)], |row| row.get(0)))
-                .map_err(self.failed("read a deletion vector"))?;
-            if let Some(before) = before.map(unsigned).filter(|before| !goes.contains(&(file, *before))) {
-                let vector = self.whole_vector(file, before)?;
-                self.rewrite_vector(file, (before, Some(added)), &vector)?;
+        let mut planned = Vec::with_capacity(by_file.len());
+        'files: for (file, expired) in by_file {
+            let mut whole = Vec::new();
+            for added in self.dependents(file, &expired)? {
+                // From memory, since a scrub could not repair an expired base any more. After a failed expiry, memory lacks
+                // vectors that are still stored. Their bases then stay until the partition is opened again.
+                let Some(vector) = layout::file_id(file).and_then(|id| known(id, added)) else { continue 'files };
+                whole.push((added, vector.rows(), self.encoded(file, vector.encode(file))?));
+            }
+            planned.push(Expiry { file, expired, whole });
+        }
+        Ok(planned)
+    }
+
+    /// The vectors of a file that stay and may be differences from expired ones.
+    fn dependents(&self, file: &str, expired: &BTreeSet<u64>) -> Result<BTreeSet<u64>> {
+        if !self.has_differences()? {
+            return Ok(BTreeSet::new());
+        }
+        let stored: Vec<i64> = self
+            .connection()?
+            .prepare("SELECT added_generation FROM deletion_vectors WHERE file = ?1")
+            .and_then(|mut select| select.query_map([file], |row| row.get::<_, i64>(0))?.collect())
+            .map_err(self.failed("read deletion vectors"))?;
+        let mut all: Vec<u64> = stored.into_iter().map(unsigned).chain(expired.iter().copied()).collect();
+        all.sort_unstable();
+        let mut dependents = BTreeSet::new();
+        for (&older, &newer) in all.iter().zip(all.iter().skip(1)) {
+            let (added, lost) = match (expired.contains(&older), expired.contains(&newer)) {
+                (true, false) => (newer, Base::Previous),
+                (false, true) => (older, Base::Next),
+                _ => continue,
+            };
+            let depends = match self.stored_vector(file, u64::MAX, added) {
+                Ok((StoredVector::Whole(_), _)) => false,
+                Ok((StoredVector::Difference(base, ..), _)) => base == lost,
+                Err(_) => true,
+            };
+            if depends {
+                dependents.insert(added);
             }
         }
-        Ok(())
+        Ok(dependents)
     }
 
     fn has_differences(&self) -> Result<bool> {
         let format: i64 = setting(self.connection()?, "format").map_err(self.failed("read the format"))?;
         Ok(format >= DIFFERENCE_FORMAT)
-    }
-
-    /// The vector that a generation added to a file.
-    fn whole_vector(&self, file: &str, added: u64) -> Result<DeletionVector> {
-        const FROM: &str = "SELECT rows, positions, sha256 FROM deletion_vectors
-             WHERE file = ?1 AND added_generation >= ?2 ORDER BY added_generation";
-        let failed = || self.failed("read deletion vectors");
-        let bad = |detail: String| self.bad_vector(file, &detail);
-        let mut select = self.connection()?.prepare(FROM).map_err(failed())?;
-        let mut found = select.query(params![file, signed(added)]).map_err(failed())?;
-        let (mut later, mut own_rows) = (RoaringTreemap::new(), None);
-        while let Some(row) = found.next().map_err(failed())? {
-            let (rows, positions, sha256) = <(i64, Vec<u8>, Vec<u8>)>::try_from(row).map_err(failed())?;
-            let own_rows = *own_rows.get_or_insert(unsigned(rows));
-            match StoredVector::decode(file, u64::MAX, unsigned(rows), &positions, &sha256).map_err(bad)? {
-                StoredVector::Difference(difference, _) => later ^= difference.positions(),
-                StoredVector::Whole(vector) => {
-                    return counted(DeletionVector::new(vector.positions() ^ &later), own_rows).map_err(bad);
-                }
-            }
-        }
-        Err(self.bad_vector(file, "it is missing"))
     }
 }
 
@@ -166,21 +243,6 @@ pub(super) fn raise_format(tx: &Transaction<'_>) -> rusqlite::Result<()> {
     const RAISE: &str = "UPDATE settings SET value = ?1 WHERE key = 'format' AND value < ?1";
     if tx.prepare_cached(RAISE)?.execute([DIFFERENCE_FORMAT])? > 0 {
         tx.execute_batch(cold::TABLE)?;
-    }
-    Ok(())
-}
-
-/// Ends the newest vectors of files in a generation, and keeps only their differences.
-pub(super) fn store(tx: &Transaction<'_>, generation: u64, differences: &[NewDifference<'_>]) -> rusqlite::Result<()> {
-    const END: &str = "UPDATE deletion_vectors SET removed_generation = ?2, rows = ?3, positions = ?4, sha256 = ?5
-         WHERE file = ?1 AND removed_generation IS NULL
-           AND added_generation = (SELECT max(added_generation) FROM deletion_vectors WHERE file = ?1)";
-    if !differences.is_empty() {
-        raise_format(tx)?;
-    }
-    for NewDifference { file, rows, encoded } in differences {
-        let mut end = tx.prepare_cached(END)?;
-        end.execute(params![file, signed(generation), signed(*rows), encoded.bytes, encoded.sha256.as_slice()])?;
     }
     Ok(())
 }

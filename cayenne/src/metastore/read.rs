@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rusqlite::OptionalExtension;
 use uuid::Uuid;
 
-use super::differences::StoredVector;
+use super::differences::{HistoryBuilder, StoredVector};
 use super::{Metastore, unsigned};
 use crate::error::{Error, Result};
 use crate::file::record::{FileRecord, Storage};
@@ -17,7 +17,8 @@ use crate::keys::key_set;
 use crate::keys::store::KeyStore;
 use crate::keys::write_keys::KeyRule;
 use crate::options::WriteMode;
-use crate::state::records::{Loaded, StagedDelete, VectorRecord, VersionRecord, WriteRecord};
+use crate::state::records::{Loaded, StagedDelete, VersionRecord, WriteRecord};
+use crate::state::{Lifetime, VectorHistory};
 use crate::stats::{DataSummary, WriteSummary};
 
 /// The column statistics of a row of `writes`. A write that is just one file has that file's, as long as the file is recorded.
@@ -91,22 +92,21 @@ impl Metastore {
     }
 
     /// Every deletion vector, checked.
-    fn vectors(&self, files: &[FileRecord]) -> Result<Vec<VectorRecord>> {
+    fn vectors(&self, files: &[FileRecord]) -> Result<HashMap<String, VectorHistory>> {
         let rows_of: HashMap<&str, u64> = files.iter().map(|file| (file.path.as_str(), file.summary.rows)).collect();
-        let mut stored = Vec::new();
+        let mut builders: HashMap<String, HistoryBuilder> = HashMap::new();
         self.each_vector(|file, raw| {
             let rows = rows_of.get(file).copied().ok_or_else(|| self.bad_vector(file, "the file is not known"))?;
-            let vector = raw.decode(file, rows).map_err(|detail| self.bad_vector(file, &detail))?;
-            stored.push((file.to_owned(), vector, raw.added, raw.removed));
-            Ok(())
+            let builder = builders.entry(file.to_owned()).or_default();
+            let lifetime = Lifetime { added: raw.added, removed: raw.removed };
+            let pushed = raw.decode(file, rows).and_then(|stored| builder.push(stored, lifetime));
+            pushed.map_err(|detail| self.bad_vector(file, &detail))
         })?;
-        let mut vectors: Vec<VectorRecord> = Vec::with_capacity(stored.len());
-        for (file, vector, added, removed) in stored.into_iter().rev() {
-            let next = vectors.last().filter(|next| next.file == file).map(|next| &next.vector);
-            let vector = vector.whole(next).map_err(|detail| self.bad_vector(&file, &detail))?;
-            vectors.push(VectorRecord { file, vector, added, removed });
+        let mut vectors = HashMap::with_capacity(builders.len());
+        for (file, builder) in builders {
+            let history = builder.finish().map_err(|detail| self.bad_vector(&file, &detail))?;
+            vectors.insert(file, history);
         }
-        vectors.reverse();
         Ok(vectors)
     }
 

@@ -15,6 +15,11 @@ impl Metastore {
 
     /// Checks the deletion vector that a generation added to a file of so many rows. Answers its size.
     pub(crate) fn check_vector(&self, file: &str, file_rows: u64, added: u64) -> Result<u64> {
+        self.stored_vector(file, file_rows, added).map(|(_, bytes)| bytes)
+    }
+
+    /// The same, with the content of its row.
+    pub(super) fn stored_vector(&self, file: &str, file_rows: u64, added: u64) -> Result<(StoredVector, u64)> {
         let sql = "SELECT rows, positions, sha256 FROM deletion_vectors WHERE file = ?1 AND added_generation = ?2";
         let found = self
             .connection()?
@@ -22,9 +27,9 @@ impl Metastore {
             .optional()
             .map_err(self.failed("read a deletion vector"))?;
         let (rows, positions, sha256) = found.ok_or_else(|| self.bad_vector(file, "it is missing"))?;
-        StoredVector::decode(file, file_rows, unsigned(rows), &positions, &sha256)
+        let stored = StoredVector::decode(file, file_rows, unsigned(rows), &positions, &sha256)
             .map_err(|detail| self.bad_vector(file, &detail))?;
-        Ok(positions.len() as u64)
+        Ok((stored, positions.len() as u64))
     }
 
     /// Stores a vector again, with the generations that added and removed it.

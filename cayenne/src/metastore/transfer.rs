@@ -7,6 +7,7 @@ use rusqlite::types::Value;
 use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params};
 use uuid::Uuid;
 
+use super::differences::KnownVectors;
 use super::read::WRITE_STATISTICS;
 use super::runs::insert_runs;
 use super::{FORMAT, Metastore, new_database, signed, unsigned};
@@ -44,6 +45,7 @@ impl Metastore {
         identity: &PartitionIdentity,
         version: u64,
         generation: u64,
+        known: KnownVectors<'_>,
     ) -> Result<PartitionManifest> {
         let failed = || self.failed("export a version");
         let (write_id, kind, schema_id, published_ms): (Option<String>, String, i64, i64) = self
@@ -65,7 +67,7 @@ impl Metastore {
             None => None,
         };
         let mut files = self.export_files(EXPORT_FILES, &signed(generation))?;
-        self.complete_vectors(&mut files, generation)?;
+        self.complete_vectors(&mut files, known)?;
         let deleted = |file: &ManifestFile| file.deleted.as_ref().map_or(0, |vector| vector.rows);
         let exported = PartitionManifest {
             format: partition::format_of(&files),

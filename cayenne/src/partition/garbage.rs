@@ -8,6 +8,7 @@ use uuid::Uuid;
 use crate::error::Result;
 use crate::failpoint::Step;
 use crate::file::data_file::DataFile;
+use crate::format::deletion_vector::DeletionVector;
 use crate::metastore::Expired;
 use crate::options::metastore::MetastoreTuning;
 use crate::options::{Retention, to_ms};
@@ -66,7 +67,7 @@ impl Partition {
         .await
     }
 
-    /// From now on, a superseded deletion vector is stored as its difference from the next. Release 0.2.0 cannot open the
+    /// From now on, a new deletion vector is stored as its difference from the previous. Release 0.2.0 cannot open the
     /// partition after that.
     #[doc(hidden)]
     pub fn store_vector_differences(&self) {
@@ -98,6 +99,13 @@ impl Partition {
     }
 }
 
+impl Inner {
+    /// The deletion vector that a generation added to a file, unless it has expired.
+    pub(crate) fn known_vector(&self, file: Uuid, added: u64) -> Option<Arc<DeletionVector>> {
+        self.state.lock().vector_added_in(file, added).map(|(vector, _)| vector)
+    }
+}
+
 /// A log keeps the size that it had at its checkpoint, which is more than a small partition's data.
 fn longest_log(inner: &Inner, truncate_bytes: u64) -> u64 {
     if truncate_bytes != MetastoreTuning::default().truncate_bytes {
@@ -123,11 +131,12 @@ pub(crate) fn collect(inner: &Arc<Inner>, now_ms: u64) -> Result<GarbageReport> 
     if expendable.versions.is_empty() && expendable.files.is_empty() && expendable.vectors.is_empty() {
         return Ok(GarbageReport::default());
     }
-    metastore.expire(&Expired {
+    let expired = Expired {
         versions: &expendable.versions,
         files: expendable.files.iter().map(|file| file.name.as_str()).collect(),
         vectors: expendable.vectors.iter().map(|(file, added)| (file.name.as_str(), *added)).collect(),
-    })?;
+    };
+    metastore.expire(&expired, &|file, added| inner.known_vector(file, added))?;
     drop(metastore);
     let mut report = GarbageReport {
         versions: expendable.versions.len() as u64,

@@ -32,8 +32,10 @@ pub(crate) struct Change {
     pub(crate) sequence: u64,
     /// Files that stay with more rows deleted.
     pub(crate) vectors: Vec<(Arc<DataFile>, Arc<DeletionVector>)>,
-    /// The vectors that those supersede, by file, if they may be stored as differences.
-    pub(crate) former: HashMap<Uuid, Arc<DeletionVector>>,
+    /// What those add to the vectors that they supersede, where that is known.
+    pub(crate) differences: Deletes,
+    /// Whether the metastore may store these instead.
+    pub(crate) stores_differences: bool,
     /// What a reader sees then.
     pub(crate) view: VersionView,
 }
@@ -72,6 +74,7 @@ impl State {
         self.check_deletes(more, &write.files)?;
         let mut removed = Vec::new();
         let mut vectors = Vec::new();
+        let mut differences = Deletes::new();
         let mut hidden: BTreeMap<Uuid, RoaringTreemap> = BTreeMap::new();
         for (id, wanted) in write.deletes.iter().chain(more) {
             *hidden.entry(*id).or_default() |= wanted.positions();
@@ -87,14 +90,15 @@ impl State {
             WriteMode::Append if hidden.is_empty() => {}
             WriteMode::Append => {
                 let visible = self.visible();
-                for (id, mut positions) in hidden {
+                for (id, positions) in hidden {
                     let Some(entry) = visible.get(&id) else { continue };
-                    if let Some(deleted) = &entry.deleted {
-                        positions |= deleted.positions();
-                    }
                     let file = Arc::clone(&entry.file);
-                    if positions.len() == file.summary.rows {
+                    // None of them is deleted yet, as was checked above.
+                    if entry.deleted_rows() + positions.len() == file.summary.rows {
                         removed.push(file);
+                    } else if let Some(deleted) = &entry.deleted {
+                        vectors.push((file, Arc::new(deleted.with(&positions))));
+                        differences.insert(id, DeletionVector::new(positions));
                     } else {
                         vectors.push((file, Arc::new(DeletionVector::new(positions))));
                     }
@@ -103,6 +107,7 @@ impl State {
         }
         let generation = self.current.generation + 1;
         let mut change = self.change(version, generation, removed, write.files.clone(), generation, vectors);
+        change.differences = differences;
         if write.mode == WriteMode::Alter {
             change.view = change.view.with_schema(&write.schema);
         }
@@ -241,10 +246,8 @@ impl State {
             summarize(&files, schema.columns())
         };
         let view = VersionView { version, generation, schema, files, summary: Arc::new(summary), private: false };
-        let former =
-            self.current.files.iter().filter(|entry| self.stores_differences && newer.contains_key(&entry.file.id));
-        let former = former.filter_map(|entry| Some((entry.file.id, entry.deleted.clone()?))).collect();
-        Change { removed, added, sequence, vectors, former, view }
+        let (differences, stores_differences) = (Deletes::new(), self.stores_differences);
+        Change { removed, added, sequence, vectors, differences, stores_differences, view }
     }
 
     /// Follows the commit of a publication.
@@ -289,7 +292,8 @@ impl State {
                     entry.lifetime.removed = Some(generation);
                 }
                 if let Some(vector) = vector {
-                    entry.vectors.push(vector, Lifetime::from(generation));
+                    let difference = change.differences.get(&entry.file.id).map(DeletionVector::positions);
+                    entry.vectors.push(vector, Lifetime::from(generation), difference);
                 }
             }
         }
@@ -297,7 +301,7 @@ impl State {
             file.set_published();
             let (lifetime, mut vectors) = (Lifetime::from(generation), VectorHistory::default());
             if let Some(vector) = newer.remove(&file.id) {
-                vectors.push(vector, lifetime);
+                vectors.push(vector, lifetime, None);
             }
             self.files.push(CataloguedFile { file, lifetime, sequence: change.sequence, vectors });
         }

@@ -17,7 +17,6 @@ use roaring::RoaringTreemap;
 use uuid::Uuid;
 
 use self::records::{Loaded, WriteRecord};
-use self::vectors::VectorHistory;
 use crate::error::{Error, Place, Result};
 use crate::file::data_file::DataFile;
 use crate::format::deletion_vector::DeletionVector;
@@ -30,15 +29,16 @@ use crate::schema::TableSchema;
 use crate::stats::{DataSummary, KeyCounts, WriteSummary};
 
 pub(crate) use change::{Change, Deletes};
+pub(crate) use vectors::VectorHistory;
 
 /// So many superseded versions keep their views, for readers that a commit has just overtaken.
 const RECENT_VIEWS: usize = 8;
 
 /// The generations that something is part of.
 #[derive(Debug, Clone, Copy)]
-struct Lifetime {
-    added: u64,
-    removed: Option<u64>,
+pub(crate) struct Lifetime {
+    pub(crate) added: u64,
+    pub(crate) removed: Option<u64>,
 }
 
 impl Lifetime {
@@ -215,7 +215,7 @@ pub(crate) struct State {
     pub(crate) writing: HashSet<Uuid>,
     pub(crate) moved: moved::MovedRows,
     carriers: carry::Carriers,
-    /// Whether the metastore may store superseded deletion vectors as differences.
+    /// Whether the metastore may store deletion vectors as differences.
     pub(crate) stores_differences: bool,
     current: VersionView,
     /// Making a view again visits every retained file.
@@ -247,11 +247,7 @@ impl State {
         }) {
             return Err(damaged(format!("staged write {id} does not have all its deletes")));
         }
-        let mut vectors: HashMap<String, VectorHistory> = HashMap::new();
-        for record in loaded.vectors {
-            let lifetime = Lifetime { added: record.added, removed: record.removed };
-            vectors.entry(record.file).or_default().push(Arc::new(record.vector), lifetime);
-        }
+        let mut vectors = loaded.vectors;
         let mut files = Vec::new();
         for record in &loaded.files {
             let file = schema(record.schema_id)?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use super::VectorHistory;
 use crate::file::record::FileRecord;
 use crate::format::deletion_vector::DeletionVector;
 use crate::keys::store::KeyStore;
@@ -13,15 +14,6 @@ use crate::lookup_index::record::RunRecord;
 use crate::options::WriteMode;
 use crate::schema::TableSchema;
 use crate::stats::WriteSummary;
-
-/// A deletion vector as the metastore knows it.
-#[derive(Debug)]
-pub(crate) struct VectorRecord {
-    pub(crate) file: String,
-    pub(crate) vector: DeletionVector,
-    pub(crate) added: u64,
-    pub(crate) removed: Option<u64>,
-}
 
 /// The rows of one file that a staged write deletes.
 #[derive(Debug)]
@@ -66,8 +58,8 @@ pub(crate) struct Loaded {
     pub(crate) schemas: Schemas,
     pub(crate) versions: Vec<VersionRecord>,
     pub(crate) files: Vec<FileRecord>,
-    /// Those of one file oldest first.
-    pub(crate) vectors: Vec<VectorRecord>,
+    /// By data file.
+    pub(crate) vectors: HashMap<String, VectorHistory>,
     pub(crate) staged: Vec<WriteRecord>,
     pub(crate) staged_deletes: Vec<StagedDelete>,
     /// Keys that staged writes delete.

@@ -52,20 +52,32 @@ struct Superseded {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct VectorHistory {
+pub(crate) struct VectorHistory {
     /// Oldest first.
     older: Vec<Superseded>,
     newest: Option<(Arc<DeletionVector>, Lifetime)>,
 }
 
 impl VectorHistory {
-    /// Adds a vector that is newer than all others.
-    pub(super) fn push(&mut self, vector: Arc<DeletionVector>, lifetime: Lifetime) {
+    /// Adds a vector that is newer than all others. Its `difference` from the newest saves comparing the two.
+    pub(crate) fn push(
+        &mut self,
+        vector: Arc<DeletionVector>,
+        lifetime: Lifetime,
+        difference: Option<&RoaringTreemap>,
+    ) {
         if let Some((before, lifetime)) = self.newest.take() {
-            let from_next = Difference::new(&(before.positions() ^ vector.positions()));
+            let from_next = match difference {
+                Some(difference) => Difference::new(difference),
+                None => Difference::new(&(before.positions() ^ vector.positions())),
+            };
             self.older.push(Superseded { lifetime, rows: before.rows(), from_next });
         }
         self.newest = Some((vector, lifetime));
+    }
+
+    pub(crate) fn newest(&self) -> Option<&DeletionVector> {
+        self.newest.as_ref().map(|(newest, _)| newest.as_ref())
     }
 
     /// The newest vector is not part of this generation or of later ones.
@@ -104,7 +116,7 @@ impl VectorHistory {
 
     /// How many rows the newest vector deletes.
     pub(super) fn newest_rows(&self) -> u64 {
-        self.newest.as_ref().map_or(0, |(newest, _)| newest.rows())
+        self.newest().map_or(0, DeletionVector::rows)
     }
 
     /// Drops the superseded vectors that are not needed, and returns the generations that added them. The newest one stays
@@ -147,7 +159,7 @@ mod tests {
             let first = positions.len();
             positions.extend((first..first + step).map(|row| row * 7919 % 70_001));
             history.end(generation);
-            history.push(Arc::new(DeletionVector::new(positions.clone())), Lifetime::from(generation));
+            history.push(Arc::new(DeletionVector::new(positions.clone())), Lifetime::from(generation), None);
             all.push(positions.clone());
         }
         (history, all)

@@ -16,7 +16,10 @@ impl PinnedVersion {
         let pin = self.clone();
         let export = move |inner: &Arc<crate::partition::Inner>| {
             let view = pin.view();
-            inner.metastore.lock().export(&inner.identity, view.version, view.generation)
+            inner
+                .metastore
+                .lock()
+                .export(&inner.identity, view.version, view.generation, &|file, added| inner.known_vector(file, added))
         };
         self.partition().blocking("exporting a version", export).await
     }

@@ -400,3 +400,37 @@ async fn t13_a_column_whose_encoder_dies_takes_the_whole_write_with_it() {
         assert!(partition.verify().await.unwrap().damaged.is_empty(), "column {at}");
     }
 }
+
+/// Version 2 deletes ten rows, and each later one a single row. Every other version, the older ones expire.
+async fn delete_one_by_one(partition: &Partition) -> cayenne::Result<()> {
+    partition.store_vector_differences();
+    for version in partition.version() + 1..=6 {
+        let write_id = Uuid::new_v4();
+        stage_update(partition, write_id, |id| id < version as i64 + 8, None).await?;
+        partition.publish(write_id, version).await?;
+        if version.is_multiple_of(2) {
+            partition.collect_garbage(SystemTime::now() + Duration::from_secs(1)).await?;
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_crash_among_differences_of_vectors_keeps_the_last_published_version() {
+    let beginning = Beginning::new(prepare).await;
+    for (step, skip, version) in [(Step::Publish, 2, 3_i64), (Step::Published, 3, 5), (Step::Expire, 1, 4)] {
+        let home = TempDir::new().unwrap();
+        let dir = home.path().join("p");
+        beginning.copy(&dir);
+        let hook = At { step, left: AtomicUsize::new(skip), outcome: Outcome::Crash, hit: AtomicUsize::new(0) };
+        let partition = Partition::open(&dir, options(Some(Arc::new(hook)))).unwrap();
+        delete_one_by_one(&partition).await.unwrap_err();
+        drop(partition);
+
+        let partition = reopen(&dir).await;
+        assert_eq!(ids(&partition, None).await, (version + 8..100).collect::<Vec<i64>>(), "{step:?}");
+        delete_one_by_one(&partition).await.unwrap();
+        drop(partition);
+        assert_eq!(ids(&reopen(&dir).await, None).await, (14..100).collect::<Vec<i64>>(), "{step:?}");
+    }
+}

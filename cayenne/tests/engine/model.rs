@@ -37,6 +37,8 @@ const OPS_PER_RUN: usize = 16;
 enum Op {
     Append,
     Delete,
+    /// Neighboring rows go one by one, so that their vectors are stored as differences.
+    Trickle,
     Update,
     Overwrite,
     Truncate,
@@ -62,6 +64,7 @@ enum Op {
 const OPS: &[(u64, Op)] = &[
     (8, Op::Append),
     (8, Op::Delete),
+    (5, Op::Trickle),
     (8, Op::Update),
     (1, Op::Overwrite),
     (1, Op::Truncate),
@@ -278,6 +281,14 @@ impl World {
             Op::Delete => {
                 let deleted = self.some_rows();
                 self.write(WriteMode::Append, &deleted, &Rows::new()).await
+            }
+            Op::Trickle => {
+                let first = self.below(self.rows.len().max(1) as u64) as usize;
+                let ids: Vec<i64> = self.rows.keys().copied().skip(first).take(4).collect();
+                for id in ids {
+                    self.write(WriteMode::Append, &[id], &Rows::new()).await?;
+                }
+                Ok(())
             }
             Op::Update => {
                 let deleted = self.some_rows();

@@ -1,4 +1,4 @@
-//! Retained versions cost what their commits deleted, and stay as they were.
+//! Commits and retained versions cost what they deleted, and the versions stay as they were.
 
 use std::fs;
 use std::path::Path;
@@ -51,6 +51,40 @@ fn stored(dir: &Path) -> (i64, i64) {
     metastore(dir).query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?))).unwrap()
 }
 
+/// The generations whose vectors are stored whole. A difference of one position takes 30 bytes.
+fn whole(dir: &Path) -> Vec<i64> {
+    let metastore = metastore(dir);
+    let sql = "SELECT added_generation FROM deletion_vectors WHERE length(positions) > 30 ORDER BY 1";
+    let mut select = metastore.prepare(sql).unwrap();
+    select.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
+}
+
+/// Drops the superseded versions but those given, and answers how many vectors went.
+async fn expire_but(partition: &Partition, versions: &[u64]) -> cayenne::Result<u64> {
+    let _pins: Vec<_> = versions.iter().map(|version| partition.pin(Some(*version)).unwrap()).collect();
+    Ok(partition.collect_garbage(SystemTime::now() + Duration::from_secs(3600)).await?.vectors)
+}
+
+/// Opens the partition again, and reads versions.
+async fn check_reopened(partition: Partition, versions: &[u64]) -> Partition {
+    let partition = reopen(partition);
+    for &version in versions {
+        assert_eq!(ids(&partition, Some(version)).await, expected(version), "version {version}");
+    }
+    partition
+}
+
+/// Installs the manifest of a version in a new directory.
+async fn check_copy(partition: &Partition, version: u64) {
+    let home = TempDir::new().unwrap();
+    let pin = partition.pin(Some(version)).unwrap();
+    let (manifest, target) = (pin.export().await.unwrap(), home.path().join("copy"));
+    let (options, install) = (PartitionOptions::default(), InstallOptions::default());
+    let copy = Partition::install(&target, &manifest, Arc::new(pin), options, &install).await.unwrap();
+    assert_eq!(ids(&copy, None).await, expected(version));
+    assert_eq!(stored(&target), (3, 1));
+}
+
 async fn check_versions(partition: &Partition) {
     for version in 1..=NEWEST {
         assert_eq!(ids(partition, Some(version)).await, expected(version), "version {version}");
@@ -66,34 +100,62 @@ async fn superseded_vectors_take_little_room_once_that_is_allowed() {
         let partition = reopen(filled(&home.path().join("p"), as_differences).await);
         assert_eq!(stored(partition.dir()), (format, copies));
         check_versions(&partition).await;
-
-        let pin = partition.pin(Some(5)).unwrap();
-        let (manifest, target) = (pin.export().await.unwrap(), home.path().join("copy"));
-        let (options, install) = (PartitionOptions::default(), InstallOptions::default());
-        let copy = Partition::install(&target, &manifest, Arc::new(pin), options, &install).await.unwrap();
-        assert_eq!(ids(&copy, None).await, expected(5));
-        assert_eq!(stored(&target), (3, 1));
+        for version in [2, 5, NEWEST] {
+            check_copy(&partition, version).await;
+        }
     }
 }
 
 #[tokio::test]
-async fn a_pinned_version_outlives_the_vectors_after_its_own() {
+async fn a_vector_is_stored_whole_only_when_its_base_expires() {
     let dir = TempDir::new().unwrap();
     let partition = filled(dir.path(), true).await;
-    let pins = [4, 5, 8].map(|version| partition.pin(Some(version)).unwrap());
-    let removed = partition.collect_garbage(SystemTime::now() + Duration::from_secs(3600)).await.unwrap();
-    assert_eq!(removed.vectors, 7);
-    drop(pins);
-    let partition = reopen(partition);
-    for version in [4, 5, 8, NEWEST] {
-        assert_eq!(ids(&partition, Some(version)).await, expected(version), "version {version}");
+    assert_eq!(whole(dir.path()), [2]);
+    assert_eq!(expire_but(&partition, &[4, 5, 8]).await.unwrap(), 7);
+    assert_eq!(whole(dir.path()), [4, 8, 12]);
+    let partition = check_reopened(partition, &[4, 5, 8, NEWEST]).await;
+    assert_eq!(expire_but(&partition, &[5]).await.unwrap(), 2);
+    assert_eq!(whole(dir.path()), [5, 12]);
+    check_reopened(partition, &[5, NEWEST]).await;
+}
+
+#[tokio::test]
+async fn a_damaged_base_expires_without_harm() {
+    let beginning = Beginning::new(async |dir: &Path| filled(dir, true).await).await;
+    for damage in [
+        "UPDATE deletion_vectors SET sha256 = zeroblob(32) WHERE added_generation = 2",
+        "DELETE FROM deletion_vectors WHERE added_generation <= 7",
+        "UPDATE deletion_vectors SET rows = rows + 1 WHERE added_generation = 8",
+    ] {
+        let home = TempDir::new().unwrap();
+        let dir = home.path().join("p");
+        beginning.copy(&dir);
+        let partition = Partition::open(&dir, PartitionOptions::default()).unwrap();
+        assert_ne!(metastore(&dir).execute(damage, []).unwrap(), 0, "{damage}");
+        expire_but(&partition, &[8, 9]).await.unwrap();
+        check_reopened(partition, &[8, 9, NEWEST]).await;
     }
+}
+
+#[tokio::test]
+async fn what_a_failed_expiry_left_keeps_its_base() {
+    let dir = TempDir::new().unwrap();
+    let partition = filled(dir.path(), true).await;
+    let refuse = "CREATE TRIGGER refuse BEFORE DELETE ON deletion_vectors BEGIN SELECT RAISE(ABORT, 'full'); END";
+    metastore(dir.path()).execute_batch(refuse).unwrap();
+    expire_but(&partition, &[2]).await.unwrap_err();
+    metastore(dir.path()).execute_batch("DROP TRIGGER refuse").unwrap();
+    expire_but(&partition, &[]).await.unwrap();
+    let partition = check_reopened(partition, &[3, NEWEST]).await;
+    expire_but(&partition, &[]).await.unwrap();
+    assert_eq!(whole(dir.path()), [12]);
 }
 
 #[tokio::test]
 async fn a_damaged_difference_is_repaired_or_refused() {
     let beginning = Beginning::new(async |dir: &Path| filled(dir, true).await).await;
     for damage in [
+        "DELETE FROM deletion_vectors WHERE added_generation = 2",
         "DELETE FROM deletion_vectors WHERE added_generation = 6",
         "DELETE FROM deletion_vectors WHERE removed_generation IS NULL",
         "UPDATE deletion_vectors SET rows = rows + 1 WHERE added_generation = 6",
@@ -131,11 +193,37 @@ async fn a_log_that_outgrows_the_data_is_cut_unless_its_limit_is_set_and_the_ver
     check_versions(&reopen(partition)).await;
 }
 
-/// Metastore format 5, as it was first written.
+/// Metastore format 5, with differences from the next vector.
 #[tokio::test]
 async fn the_stored_fixture_opens() {
     let home = TempDir::new().unwrap();
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/vector_differences");
+    let dir = home.path().join("p");
+    copy_directory(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/vector_differences"), &dir);
+    assert_eq!(stored(&dir), (5, 1));
+    let partition = Partition::open(&dir, PartitionOptions::default()).unwrap();
+    check_versions(&partition).await;
+    check_copy(&partition, 5).await;
+
+    // The vector of version 12 is the base of both its neighbors, and expires.
+    partition.store_vector_differences();
+    for version in 13..=14 {
+        delete(&partition, |id| is_deleted(id, version)).await;
+    }
+    let partition = check_reopened(partition, &[11, 12, 13, 14]).await;
+    assert_eq!(whole(&dir), [12]);
+    let pins = [4, 5, 11, 13].map(|version| partition.pin(Some(version)).unwrap());
+    // The fixture's times are those of the clock that wrote it.
+    partition.collect_garbage(SystemTime::now() + Duration::from_secs(100 * 365 * 86_400)).await.unwrap();
+    drop(pins);
+    assert_eq!(whole(&dir), [5, 11, 13]);
+    check_reopened(partition, &[4, 5, 11, 13, 14]).await;
+}
+
+/// Metastore format 5, with differences from the previous vector.
+#[tokio::test]
+async fn the_stored_fixture_of_forward_differences_opens() {
+    let home = TempDir::new().unwrap();
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/forward_differences");
     if !fixture.exists() && std::env::var("ANCHO_UPDATE_GOLDEN").is_ok_and(|value| value == "1") {
         let first = home.path().join("first");
         filled(&first, true).await.close();
@@ -143,6 +231,6 @@ async fn the_stored_fixture_opens() {
     }
     let dir = home.path().join("p");
     copy_directory(&fixture, &dir);
-    assert_eq!(stored(&dir), (5, 1));
+    assert_eq!((stored(&dir), whole(&dir)), ((5, 1), vec![2]));
     check_versions(&Partition::open(&dir, PartitionOptions::default()).unwrap()).await;
 }
