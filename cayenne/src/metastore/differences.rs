@@ -25,42 +25,46 @@ pub(crate) type KnownVectors<'a> = &'a dyn Fn(Uuid, u64) -> Option<Arc<DeletionV
 /// The message says what is wrong.
 type Checked<T> = std::result::Result<T, String>;
 
-/// The vector of the same file that a difference applies to.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Base {
-    Previous,
-    /// Read, and never written.
-    Next,
-}
-
-impl Base {
-    /// What the checksum of a difference covers instead of the file's name. That tells it from a whole vector.
-    fn label(self, file: &str, rows: u64) -> String {
-        match self {
-            Self::Previous => format!("{file} up to {rows}"),
-            Self::Next => format!("{file} after {rows}"),
-        }
-    }
+/// What the checksum of a difference covers instead of the file's name. That tells it from a whole vector.
+fn label(file: &str, rows: u64) -> String {
+    format!("{file} up to {rows}")
 }
 
 /// The content of a row of `deletion_vectors`.
 pub(super) enum StoredVector {
     Whole(DeletionVector),
-    /// The positions in which a vector of so many differs from its base.
-    Difference(Base, DeletionVector, u64),
+    /// The positions that a vector of so many adds to its base, the file's previous one.
+    Difference(DeletionVector, u64),
 }
 
 impl StoredVector {
     /// Checks the row of a vector of `rows` positions.
     pub(super) fn decode(file: &str, file_rows: u64, rows: u64, positions: &[u8], sha256: &[u8]) -> Checked<Self> {
-        let difference = |base: Base| {
-            let decoded = DeletionVector::decode(&base.label(file, rows), file_rows, positions, sha256);
-            decoded.ok().map(|difference| Self::Difference(base, difference, rows))
+        let decode = |name: &str| DeletionVector::decode(name, file_rows, positions, sha256);
+        let detail = match decode(file) {
+            Ok(vector) => return counted(vector, rows).map(Self::Whole),
+            Err(detail) => detail,
         };
-        match DeletionVector::decode(file, file_rows, positions, sha256) {
-            Ok(vector) => counted(vector, rows).map(Self::Whole),
-            Err(detail) => difference(Base::Previous).or_else(|| difference(Base::Next)).ok_or(detail),
+        if let Ok(difference) = decode(&label(file, rows)) {
+            return Ok(Self::Difference(difference, rows));
         }
+        if decode(&format!("{file} after {rows}")).is_ok() {
+            return Err("a development build stored it as a backward difference, which no release reads".to_owned());
+        }
+        Err(detail)
+    }
+
+    /// Adds it to the history of its file, which has the older ones.
+    pub(super) fn add_to(self, history: &mut VectorHistory, lifetime: Lifetime) -> Checked<()> {
+        match self {
+            Self::Whole(vector) => history.push(Arc::new(vector), lifetime, None),
+            Self::Difference(difference, rows) => {
+                let base = history.newest().ok_or_else(|| "the one that it superseded is missing".to_owned())?;
+                let vector = counted(DeletionVector::new(base.positions() ^ difference.positions()), rows)?;
+                history.push(Arc::new(vector), lifetime, Some(difference.positions()));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -69,45 +73,6 @@ fn counted(vector: DeletionVector, rows: u64) -> Checked<DeletionVector> {
         Ok(vector)
     } else {
         Err(format!("it names {} positions instead of {rows}", vector.rows()))
-    }
-}
-
-/// Makes the history of a file from its rows, oldest first, without holding all its vectors whole at once.
-#[derive(Default)]
-pub(super) struct HistoryBuilder {
-    history: VectorHistory,
-    /// Differences from the next vector, with the number of positions of their own.
-    waiting: Vec<(DeletionVector, u64, Lifetime)>,
-}
-
-impl HistoryBuilder {
-    pub(super) fn push(&mut self, stored: StoredVector, lifetime: Lifetime) -> Checked<()> {
-        match stored {
-            StoredVector::Difference(Base::Previous, difference, rows) => {
-                let previous = self.history.newest().filter(|_| self.waiting.is_empty());
-                let previous = previous.ok_or_else(|| "the one that it superseded is missing".to_owned())?;
-                let vector = counted(DeletionVector::new(previous.positions() ^ difference.positions()), rows)?;
-                self.history.push(Arc::new(vector), lifetime, Some(difference.positions()));
-            }
-            StoredVector::Difference(Base::Next, difference, rows) => self.waiting.push((difference, rows, lifetime)),
-            StoredVector::Whole(vector) => {
-                let mut later = RoaringTreemap::new();
-                for (difference, ..) in &self.waiting {
-                    later ^= difference.positions();
-                }
-                for (difference, rows, lifetime) in self.waiting.drain(..) {
-                    let older = counted(DeletionVector::new(vector.positions() ^ &later), rows)?;
-                    self.history.push(Arc::new(older), lifetime, None);
-                    later ^= difference.positions();
-                }
-                self.history.push(Arc::new(vector), lifetime, None);
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn finish(self) -> Checked<VectorHistory> {
-        if self.waiting.is_empty() { Ok(self.history) } else { Err("the one that superseded it is missing".to_owned()) }
     }
 }
 
@@ -149,7 +114,7 @@ impl Metastore {
             let difference = change.differences.get(&file.id);
             let difference = difference.filter(|difference| change.stores_differences && is_small(difference));
             let encoded = match difference {
-                Some(difference) => difference.encode(&Base::Previous.label(name, rows)),
+                Some(difference) => difference.encode(&label(name, rows)),
                 None => vector.encode(name),
             };
             vectors.push(NewVector { encoded: self.encoded(name, encoded)?, is_difference: difference.is_some() });
@@ -213,23 +178,10 @@ impl Metastore {
             .map_err(self.failed("read deletion vectors"))?;
         let mut all: Vec<u64> = stored.into_iter().map(unsigned).chain(expired.iter().copied()).collect();
         all.sort_unstable();
-        let mut dependents = BTreeSet::new();
-        for (&older, &newer) in all.iter().zip(all.iter().skip(1)) {
-            let (added, lost) = match (expired.contains(&older), expired.contains(&newer)) {
-                (true, false) => (newer, Base::Previous),
-                (false, true) => (older, Base::Next),
-                _ => continue,
-            };
-            let depends = match self.stored_vector(file, u64::MAX, added) {
-                Ok((StoredVector::Whole(_), _)) => false,
-                Ok((StoredVector::Difference(base, ..), _)) => base == lost,
-                Err(_) => true,
-            };
-            if depends {
-                dependents.insert(added);
-            }
-        }
-        Ok(dependents)
+        let successors = all.windows(2).filter(|pair| expired.contains(&pair[0]) && !expired.contains(&pair[1]));
+        let is_whole =
+            |added: u64| matches!(self.stored_vector(file, u64::MAX, added), Ok((StoredVector::Whole(_), _)));
+        Ok(successors.map(|pair| pair[1]).filter(|added| !is_whole(*added)).collect())
     }
 
     fn has_differences(&self) -> Result<bool> {
@@ -245,4 +197,21 @@ pub(super) fn raise_format(tx: &Transaction<'_>) -> rusqlite::Result<()> {
         tx.execute_batch(cold::TABLE)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backward_difference_is_refused_by_name() {
+        let decode = |name: &str| {
+            let EncodedVector { bytes, sha256 } =
+                DeletionVector::new([7_u64].into_iter().collect()).encode(name).unwrap();
+            StoredVector::decode("files/a.vortex", 100, 5, &bytes, &sha256)
+        };
+        assert!(matches!(decode("files/a.vortex up to 5"), Ok(StoredVector::Difference(_, 5))));
+        assert!(matches!(decode("files/a.vortex after 5"), Err(detail) if detail.contains("backward difference")));
+        assert!(matches!(decode("files/a.vortex up to 6"), Err(detail) if detail.contains("SHA-256")));
+    }
 }

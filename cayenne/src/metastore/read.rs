@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rusqlite::OptionalExtension;
 use uuid::Uuid;
 
-use super::differences::{HistoryBuilder, StoredVector};
+use super::differences::StoredVector;
 use super::{Metastore, unsigned};
 use crate::error::{Error, Result};
 use crate::file::record::{FileRecord, Storage};
@@ -94,19 +94,14 @@ impl Metastore {
     /// Every deletion vector, checked.
     fn vectors(&self, files: &[FileRecord]) -> Result<HashMap<String, VectorHistory>> {
         let rows_of: HashMap<&str, u64> = files.iter().map(|file| (file.path.as_str(), file.summary.rows)).collect();
-        let mut builders: HashMap<String, HistoryBuilder> = HashMap::new();
+        let mut vectors: HashMap<String, VectorHistory> = HashMap::new();
         self.each_vector(|file, raw| {
             let rows = rows_of.get(file).copied().ok_or_else(|| self.bad_vector(file, "the file is not known"))?;
-            let builder = builders.entry(file.to_owned()).or_default();
+            let history = vectors.entry(file.to_owned()).or_default();
             let lifetime = Lifetime { added: raw.added, removed: raw.removed };
-            let pushed = raw.decode(file, rows).and_then(|stored| builder.push(stored, lifetime));
+            let pushed = raw.decode(file, rows).and_then(|stored| stored.add_to(history, lifetime));
             pushed.map_err(|detail| self.bad_vector(file, &detail))
         })?;
-        let mut vectors = HashMap::with_capacity(builders.len());
-        for (file, builder) in builders {
-            let history = builder.finish().map_err(|detail| self.bad_vector(&file, &detail))?;
-            vectors.insert(file, history);
-        }
         Ok(vectors)
     }
 

@@ -193,32 +193,6 @@ async fn a_log_that_outgrows_the_data_is_cut_unless_its_limit_is_set_and_the_ver
     check_versions(&reopen(partition)).await;
 }
 
-/// Metastore format 5, with differences from the next vector.
-#[tokio::test]
-async fn the_stored_fixture_opens() {
-    let home = TempDir::new().unwrap();
-    let dir = home.path().join("p");
-    copy_directory(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/vector_differences"), &dir);
-    assert_eq!(stored(&dir), (5, 1));
-    let partition = Partition::open(&dir, PartitionOptions::default()).unwrap();
-    check_versions(&partition).await;
-    check_copy(&partition, 5).await;
-
-    // The vector of version 12 is the base of both its neighbors, and expires.
-    partition.store_vector_differences();
-    for version in 13..=14 {
-        delete(&partition, |id| is_deleted(id, version)).await;
-    }
-    let partition = check_reopened(partition, &[11, 12, 13, 14]).await;
-    assert_eq!(whole(&dir), [12]);
-    let pins = [4, 5, 11, 13].map(|version| partition.pin(Some(version)).unwrap());
-    // The fixture's times are those of the clock that wrote it.
-    partition.collect_garbage(SystemTime::now() + Duration::from_secs(100 * 365 * 86_400)).await.unwrap();
-    drop(pins);
-    assert_eq!(whole(&dir), [5, 11, 13]);
-    check_reopened(partition, &[4, 5, 11, 13, 14]).await;
-}
-
 /// Metastore format 5, with differences from the previous vector.
 #[tokio::test]
 async fn the_stored_fixture_of_forward_differences_opens() {
