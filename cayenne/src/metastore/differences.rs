@@ -153,12 +153,12 @@ impl Metastore {
             by_file.entry(file).or_default().insert(added);
         }
         let mut planned = Vec::with_capacity(by_file.len());
-        'files: for (file, expired) in by_file {
+        for (file, expired) in by_file {
             let mut whole = Vec::new();
             for added in self.dependents(file, &expired)? {
-                // From memory, since a scrub could not repair an expired base any more. After a failed expiry, memory lacks
-                // vectors that are still stored. Their bases then stay until the partition is opened again.
-                let Some(vector) = layout::file_id(file).and_then(|id| known(id, added)) else { continue 'files };
+                // From memory, since a scrub could not repair an expired base any more.
+                let vector = layout::file_id(file).and_then(|id| known(id, added));
+                let vector = vector.ok_or_else(|| self.bad_vector(file, "no version has it"))?;
                 whole.push((added, vector.rows(), self.encoded(file, vector.encode(file))?));
             }
             planned.push(Expiry { file, expired, whole });

@@ -124,11 +124,11 @@ fn keeps(retention: Retention, now_ms: u64) -> impl Fn(u64, u64) -> bool {
 
 pub(crate) fn collect(inner: &Arc<Inner>, now_ms: u64) -> Result<GarbageReport> {
     let mut metastore = inner.metastore.lock();
-    inner.step(Step::Expire)?;
-    // First, so that memory forgets nothing that the metastore cannot be told of.
+    // First, so that versions stay readable if the metastore cannot be opened.
     metastore.connection()?;
     let expendable = inner.state.lock().expire(keeps(inner.options.retention, now_ms));
-    if expendable.versions.is_empty() && expendable.files.is_empty() && expendable.vectors.is_empty() {
+    inner.step(Step::Expire)?;
+    if expendable.is_empty() {
         return Ok(GarbageReport::default());
     }
     let expired = Expired {
@@ -137,6 +137,7 @@ pub(crate) fn collect(inner: &Arc<Inner>, now_ms: u64) -> Result<GarbageReport> 
         vectors: expendable.vectors.iter().map(|(file, added)| (file.name.as_str(), *added)).collect(),
     };
     metastore.expire(&expired, &|file, added| inner.known_vector(file, added))?;
+    inner.state.lock().finish_expiry();
     drop(metastore);
     let mut report = GarbageReport {
         versions: expendable.versions.len() as u64,

@@ -195,12 +195,18 @@ pub(crate) enum NoSuchVersion {
 }
 
 /// What garbage collection may take away.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Expendable {
     pub(crate) versions: Vec<u64>,
     pub(crate) files: Vec<Arc<DataFile>>,
     /// Deletion vectors of files that stay, by file and the generation that added them.
     pub(crate) vectors: Vec<(Arc<DataFile>, u64)>,
+}
+
+impl Expendable {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.versions.is_empty() && self.files.is_empty() && self.vectors.is_empty()
+    }
 }
 
 /// The picture. Guarded by one mutex that is never held over I/O.
@@ -220,6 +226,8 @@ pub(crate) struct State {
     current: VersionView,
     /// Making a view again visits every retained file.
     recent: VecDeque<VersionView>,
+    /// What has expired here and may still be in the metastore.
+    expiring: Expendable,
 }
 
 impl State {
@@ -301,6 +309,7 @@ impl State {
             stores_differences: false,
             current,
             recent: VecDeque::new(),
+            expiring: Expendable::default(),
         })
     }
 
@@ -420,6 +429,9 @@ impl State {
 
     /// Whether [`expire`](Self::expire) would drop a version or a file.
     pub(crate) fn has_garbage(&self, keep: impl Fn(u64, u64) -> bool) -> bool {
+        if !self.expiring.is_empty() {
+            return true;
+        }
         let is_pinned = |version: u64| self.pins.keys().any(|(pinned, _)| *pinned == version);
         let is_needed = |lifetime: Lifetime| {
             self.versions.values().any(|entry| lifetime.covers(entry.generation))
@@ -432,8 +444,10 @@ impl State {
 
     /// Takes away the versions that nobody pins and that `keep(age rank, superseded at)` lets go, and the files and
     /// deletion vectors that neither the others nor pinned generations need. From now on none of them can be pinned.
+    /// Each call returns them until [`finish_expiry`](Self::finish_expiry), or a version that a failed commit left in the
+    /// metastore would lose its files and vectors to a later one.
     pub(crate) fn expire(&mut self, keep: impl Fn(u64, u64) -> bool) -> Expendable {
-        let mut expendable = Expendable::default();
+        let mut expendable = std::mem::take(&mut self.expiring);
         let pinned: HashSet<u64> = self.pins.keys().map(|(version, _)| *version).collect();
         for (age, (version, entry)) in self.versions.iter().rev().enumerate() {
             if let Some(superseded) = entry.superseded_ms
@@ -465,7 +479,20 @@ impl State {
             true
         });
         self.moved.keep_from(self.files.iter().map(|entry| entry.file.id).collect());
+        let gone: HashSet<Uuid> = expendable.files.iter().map(|file| file.id).collect();
+        expendable.vectors.retain(|(file, _)| !gone.contains(&file.id));
+        self.expiring = expendable.clone();
         expendable
+    }
+
+    /// Follows the commit of an expiry.
+    pub(crate) fn finish_expiry(&mut self) {
+        self.expiring = Expendable::default();
+    }
+
+    /// Expired files that the metastore may still name, so that only garbage collection may remove them.
+    pub(crate) fn expiring_files(&self) -> &[Arc<DataFile>] {
+        &self.expiring.files
     }
 }
 

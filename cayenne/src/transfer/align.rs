@@ -86,7 +86,11 @@ impl Alignment {
         let cold = manifest.files.iter().filter_map(|file| Some((file.id, file.cold.clone()?))).collect();
         self.partition.adopt_cold(cold).await?;
         let inner = &self.partition.inner;
-        let known: HashSet<Uuid> = inner.state.lock().all_files().iter().map(|file| file.id).collect();
+        let known: HashSet<Uuid> = {
+            let state = inner.state.lock();
+            let files = state.all_files();
+            files.iter().chain(state.expiring_files()).map(|file| file.id).collect()
+        };
         let new = manifest.files.iter().filter(|file| !known.contains(&file.id) && !self.here.contains(&file.id));
         let wanted: Vec<ManifestFile> = new.filter(|file| file.cold.is_none()).cloned().collect();
         for file in &wanted {

@@ -3,11 +3,16 @@
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
-use cayenne::{FaultPart, FaultState, InstallOptions, MetastoreTuning, Partition, PartitionOptions, Tuning, WriteMode};
+use cayenne::{
+    FaultPart, FaultState, InstallOptions, MetastoreTuning, Outcome, Partition, PartitionOptions, Step, Tuning,
+    WriteMode,
+};
 use tempfile::TempDir;
 
+use crate::failing_step::At;
 use crate::harness::*;
 use crate::scrub::scrub;
 
@@ -138,17 +143,44 @@ async fn a_damaged_base_expires_without_harm() {
 }
 
 #[tokio::test]
-async fn what_a_failed_expiry_left_keeps_its_base() {
+async fn an_expiry_that_was_rolled_back_is_repeated() {
     let dir = TempDir::new().unwrap();
     let partition = filled(dir.path(), true).await;
-    let refuse = "CREATE TRIGGER refuse BEFORE DELETE ON deletion_vectors BEGIN SELECT RAISE(ABORT, 'full'); END";
+    let refuse = "CREATE TRIGGER refuse BEFORE UPDATE ON deletion_vectors BEGIN SELECT RAISE(ABORT, 'full'); END";
     metastore(dir.path()).execute_batch(refuse).unwrap();
     expire_but(&partition, &[2]).await.unwrap_err();
+    assert_eq!(whole(dir.path()), [2]);
     metastore(dir.path()).execute_batch("DROP TRIGGER refuse").unwrap();
-    expire_but(&partition, &[]).await.unwrap();
-    let partition = check_reopened(partition, &[3, NEWEST]).await;
-    expire_but(&partition, &[]).await.unwrap();
-    assert_eq!(whole(dir.path()), [12]);
+    assert_eq!(expire_but(&partition, &[2]).await.unwrap(), 9);
+    assert_eq!(whole(dir.path()), [2, 12]);
+    check_reopened(partition, &[2, NEWEST]).await;
+}
+
+#[tokio::test]
+async fn the_versions_of_a_failed_expiry_go_with_the_next_one() {
+    let beginning = Beginning::new(async |dir: &Path| filled(dir, true).await).await;
+    // The next one drops the base of their vectors, or their file.
+    for (overwrites, vectors, rows) in [(false, 10, expected(NEWEST)), (true, 0, vec![0, 1, 2])] {
+        let home = TempDir::new().unwrap();
+        let dir = home.path().join("p");
+        beginning.copy(&dir);
+        let (left, hit) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let hook = Arc::new(At { step: Step::Expire, left, outcome: Outcome::Fail, hit });
+        let options = PartitionOptions { failpoints: Some(hook.clone()), ..PartitionOptions::default() };
+        let partition = Partition::open(&dir, options).unwrap();
+        expire_but(&partition, &[2]).await.unwrap_err();
+        assert!(matches!(partition.pin(Some(3)), Err(cayenne::Error::VersionExpired { .. })));
+
+        hook.left.store(usize::MAX, Ordering::SeqCst);
+        if overwrites {
+            put(&partition, WriteMode::Overwrite, &[numbers(0, 3)]).await;
+        }
+        assert_eq!(expire_but(&partition, &[]).await.unwrap(), vectors);
+        assert_eq!(expire_but(&partition, &[]).await.unwrap(), 0);
+        let partition = reopen(partition);
+        assert_eq!(ids(&partition, None).await, rows);
+        assert!(matches!(partition.pin(Some(3)), Err(cayenne::Error::VersionExpired { .. })));
+    }
 }
 
 #[tokio::test]
