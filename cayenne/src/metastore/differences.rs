@@ -45,13 +45,7 @@ impl StoredVector {
             Ok(vector) => return counted(vector, rows).map(Self::Whole),
             Err(detail) => detail,
         };
-        if let Ok(difference) = decode(&label(file, rows)) {
-            return Ok(Self::Difference(difference, rows));
-        }
-        if decode(&format!("{file} after {rows}")).is_ok() {
-            return Err("a development build stored it as a backward difference, which no release reads".to_owned());
-        }
-        Err(detail)
+        decode(&label(file, rows)).map(|difference| Self::Difference(difference, rows)).map_err(|_| detail)
     }
 
     /// Adds it to the history of its file, which has the older ones.
@@ -204,14 +198,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backward_difference_is_refused_by_name() {
+    fn a_difference_is_known_by_its_checksum() {
         let decode = |name: &str| {
             let EncodedVector { bytes, sha256 } =
                 DeletionVector::new([7_u64].into_iter().collect()).encode(name).unwrap();
             StoredVector::decode("files/a.vortex", 100, 5, &bytes, &sha256)
         };
         assert!(matches!(decode("files/a.vortex up to 5"), Ok(StoredVector::Difference(_, 5))));
-        assert!(matches!(decode("files/a.vortex after 5"), Err(detail) if detail.contains("backward difference")));
         assert!(matches!(decode("files/a.vortex up to 6"), Err(detail) if detail.contains("SHA-256")));
     }
 }
