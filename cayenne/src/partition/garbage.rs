@@ -139,20 +139,25 @@ pub(crate) fn collect(inner: &Arc<Inner>, now_ms: u64) -> Result<GarbageReport> 
     metastore.expire(&expired, &|file, added| inner.known_vector(file, added))?;
     inner.state.lock().finish_expiry();
     drop(metastore);
-    let mut report = GarbageReport {
+    let removed = remove_files(inner, &expendable.files);
+    inner.state.lock().finish_removal(&expendable.files);
+    removed?;
+    Ok(GarbageReport {
         versions: expendable.versions.len() as u64,
         vectors: expendable.vectors.len() as u64,
-        ..GarbageReport::default()
-    };
-    for file in &expendable.files {
+        files: expendable.files.len() as u64,
+        bytes: expendable.files.iter().map(|file| file.summary.bytes).sum(),
+    })
+}
+
+fn remove_files(inner: &Inner, files: &[Arc<DataFile>]) -> Result<()> {
+    for file in files {
         inner.step(Step::RemoveFile)?;
         inner.remove_data_file(file)?;
-        report.files += 1;
-        report.bytes += file.summary.bytes;
     }
-    inner.remove_runs(expendable.files.iter().map(|file| &file.id))?;
-    if report.files > 0 {
+    inner.remove_runs(files.iter().map(|file| &file.id))?;
+    if !files.is_empty() {
         inner.sync_files()?;
     }
-    Ok(report)
+    Ok(())
 }

@@ -228,6 +228,8 @@ pub(crate) struct State {
     recent: VecDeque<VersionView>,
     /// What has expired here and may still be in the metastore.
     expiring: Expendable,
+    /// Expired files that the metastore no longer names, and that are being removed from the disk.
+    removing: HashSet<Uuid>,
 }
 
 impl State {
@@ -310,6 +312,7 @@ impl State {
             current,
             recent: VecDeque::new(),
             expiring: Expendable::default(),
+            removing: HashSet::new(),
         })
     }
 
@@ -487,12 +490,20 @@ impl State {
 
     /// Follows the commit of an expiry.
     pub(crate) fn finish_expiry(&mut self) {
-        self.expiring = Expendable::default();
+        let expired = std::mem::take(&mut self.expiring);
+        self.removing.extend(expired.files.iter().map(|file| file.id));
     }
 
-    /// Expired files that the metastore may still name, so that only garbage collection may remove them.
-    pub(crate) fn expiring_files(&self) -> &[Arc<DataFile>] {
-        &self.expiring.files
+    /// Follows the removal of expired files, even a failed one.
+    pub(crate) fn finish_removal(&mut self, files: &[Arc<DataFile>]) {
+        for file in files {
+            self.removing.remove(&file.id);
+        }
+    }
+
+    /// Expired files that garbage collection is still to remove, so that they must not be adopted again.
+    pub(crate) fn expiring_files(&self) -> impl Iterator<Item = Uuid> {
+        self.expiring.files.iter().map(|file| file.id).chain(self.removing.iter().copied())
     }
 }
 

@@ -89,7 +89,7 @@ impl Alignment {
         let known: HashSet<Uuid> = {
             let state = inner.state.lock();
             let files = state.all_files();
-            files.iter().chain(state.expiring_files()).map(|file| file.id).collect()
+            files.iter().map(|file| file.id).chain(state.expiring_files()).collect()
         };
         let new = manifest.files.iter().filter(|file| !known.contains(&file.id) && !self.here.contains(&file.id));
         let wanted: Vec<ManifestFile> = new.filter(|file| file.cold.is_none()).cloned().collect();

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Barrier};
+use std::time::SystemTime;
 
 use arrow::array::{Int64Array, RecordBatch};
 use cayenne::{
-    Error, InstallOptions, Partition, SchemaChange, StagedManifest, TableSettings, TransactionPart, WriteMode,
+    Error, Failpoints, InstallOptions, Outcome, Partition, PartitionOptions, SchemaChange, StagedManifest, Step,
+    TableSettings, TransactionPart, WriteMode,
 };
 use uuid::Uuid;
 
@@ -54,6 +56,46 @@ async fn append(one: &Partition, other: &Partition, from: i64, to: i64) {
     let write = stage(one, WriteMode::Append, &[numbers(from, to)]).await.unwrap();
     assert!(!replicate(one, other, write).await.unwrap());
     publish_on_both(one, other, write).await;
+}
+
+/// Meets the test twice before a file is removed: to say so, and to go on.
+#[derive(Debug)]
+struct BeforeRemoval(Barrier);
+
+impl Failpoints for BeforeRemoval {
+    fn at(&self, step: Step) -> Outcome {
+        if step == Step::RemoveFile {
+            self.0.wait();
+            self.0.wait();
+        }
+        Outcome::Continue
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_alignment_adopts_no_file_that_garbage_collection_is_removing() {
+    let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let hook = Arc::new(BeforeRemoval(Barrier::new(2)));
+    let options = PartitionOptions { failpoints: Some(hook.clone()), ..PartitionOptions::default() };
+    let primary = create(a.path(), numbers_schema());
+    let replica = Partition::create(b.path(), identity(), numbers_schema(), options).unwrap();
+    append(&primary, &replica, 0, 100).await;
+    // As a former primary may have.
+    rewrite_all(&replica).await.unwrap();
+    let collecting = tokio::spawn({
+        let replica = replica.clone();
+        // The scan of the rewriting may hold its pin for a moment.
+        async move { while replica.collect_garbage(SystemTime::now()).await.unwrap().files == 0 {} }
+    });
+    hook.0.wait();
+    let aligned = align(&primary, &replica).await;
+    hook.0.wait();
+    collecting.await.unwrap();
+    assert!(matches!(aligned, Err(Error::FilesChanged { .. })), "{aligned:?}");
+
+    align(&primary, &replica).await.unwrap();
+    assert!(replica.verify().await.unwrap().damaged.is_empty());
+    assert_eq!(ids(&replica, None).await, (0..100).collect::<Vec<i64>>());
 }
 
 #[tokio::test]
