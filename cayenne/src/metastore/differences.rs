@@ -53,13 +53,25 @@ impl StoredVector {
         match self {
             Self::Whole(vector) => history.push(Arc::new(vector), lifetime, None),
             Self::Difference(difference, rows) => {
-                let base = history.newest().ok_or_else(|| "the one that it superseded is missing".to_owned())?;
-                let vector = counted(DeletionVector::new(base.positions() ^ difference.positions()), rows)?;
+                let vector = completed(history.newest(), &difference, rows)?;
                 history.push(Arc::new(vector), lifetime, Some(difference.positions()));
             }
         }
         Ok(())
     }
+
+    /// The whole vector, given the previous one of its file.
+    pub(super) fn whole(self, base: Option<&DeletionVector>) -> Checked<DeletionVector> {
+        match self {
+            Self::Whole(vector) => Ok(vector),
+            Self::Difference(difference, rows) => completed(base, &difference, rows),
+        }
+    }
+}
+
+fn completed(base: Option<&DeletionVector>, difference: &DeletionVector, rows: u64) -> Checked<DeletionVector> {
+    let base = base.ok_or_else(|| "the one that it superseded is missing".to_owned())?;
+    counted(DeletionVector::new(base.positions() ^ difference.positions()), rows)
 }
 
 fn counted(vector: DeletionVector, rows: u64) -> Checked<DeletionVector> {

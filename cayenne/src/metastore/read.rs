@@ -105,16 +105,22 @@ impl Metastore {
         Ok(vectors)
     }
 
-    /// Reads every deletion vector again; `known(file)` gives the rows of files whose vectors matter. Returns how many there
-    /// are and what is wrong with them, by file.
+    /// Rebuilds every deletion vector as a load does; `known(file)` gives the rows of files whose vectors matter. Returns how
+    /// many there are, and the first fault of each file.
     pub(crate) fn check_vectors(&self, known: impl Fn(&str) -> Option<u64>) -> Result<(u64, Vec<(String, Error)>)> {
         let mut count = 0;
-        let mut bad = Vec::new();
+        let mut bad: Vec<(String, Error)> = Vec::new();
+        let mut previous: Option<(String, DeletionVector)> = None;
         self.each_vector(|file, raw| {
             let Some(rows) = known(file) else { return Ok(()) };
             count += 1;
-            if let Err(detail) = raw.decode(file, rows) {
-                bad.push((file.to_owned(), self.bad_vector(file, &detail)));
+            if bad.last().is_some_and(|(name, _)| name == file) {
+                return Ok(());
+            }
+            let base = previous.take().filter(|(name, _)| name == file).map(|(_, vector)| vector);
+            match raw.decode(file, rows).and_then(|stored| stored.whole(base.as_ref())) {
+                Ok(vector) => previous = Some((file.to_owned(), vector)),
+                Err(detail) => bad.push((file.to_owned(), self.bad_vector(file, &detail))),
             }
             Ok(())
         })?;

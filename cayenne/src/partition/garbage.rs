@@ -122,7 +122,7 @@ fn keeps(retention: Retention, now_ms: u64) -> impl Fn(u64, u64) -> bool {
     move |age, superseded_ms| age <= retention.versions || now_ms < superseded_ms.saturating_add(grace_ms)
 }
 
-pub(crate) fn collect(inner: &Arc<Inner>, now_ms: u64) -> Result<GarbageReport> {
+pub(crate) fn collect(inner: &Inner, now_ms: u64) -> Result<GarbageReport> {
     let mut metastore = inner.metastore.lock();
     // First, so that versions stay readable if the metastore cannot be opened.
     metastore.connection()?;

@@ -22,7 +22,7 @@ use crate::format::hash::Sha256;
 use crate::format::local_file::LocalFile;
 use crate::lookup_index::run::{Place, Run};
 use crate::metastore::Metastore;
-use crate::partition::{Inner, Partition};
+use crate::partition::{Inner, Partition, garbage};
 
 /// Bytes that are read between two pauses.
 const STRIDE: u64 = 1 << 20;
@@ -245,6 +245,15 @@ impl FileScrub<'_> {
                 return Ok(false);
             }
         }
+        if self.partition.inner.state.lock().has_expiring_vectors(self.file.id) {
+            match self.blocking(scrub_expired_vectors).await {
+                Ok(problem) => {
+                    let (part, state) = (FaultPart::DeletionVector, FaultState::Repaired);
+                    faults.extend(problem.map(|problem| Fault { part, state, problem }));
+                }
+                Err(error) => faults.push(fault(FaultPart::DeletionVector, error)?),
+            }
+        }
         Ok(true)
     }
 
@@ -293,6 +302,20 @@ fn scrub_vector(inner: &Inner, file: &DataFile, added: u64) -> Result<(u64, Opti
         }
         Ok((0, Some(problem.to_string())))
     })
+}
+
+/// Checks the bases that a failed expiry has left in the metastore. Memory no longer has them, so a fault is repaired by
+/// repeating the expiry, which stores their successors whole. Answers what was wrong.
+fn scrub_expired_vectors(inner: &Inner, file: &DataFile) -> Result<Option<String>> {
+    let rows = |name: &str| (name == file.name).then_some(file.summary.rows);
+    let (_, mut bad) = uncached(inner, |metastore| metastore.check_vectors(rows))?;
+    let Some((_, problem)) = bad.pop() else { return Ok(None) };
+    // At time 0, no other version is due.
+    if let Err(error) = inner.check_writable().and_then(|()| garbage::collect(inner, 0)) {
+        tracing::warn!(partition = %inner.place, file = %file.name, %error, "cannot drop an expired deletion vector");
+        return Err(problem);
+    }
+    Ok(Some(problem.to_string()))
 }
 
 /// Checks a run and gives up a corrupt one. Answers what was wrong.

@@ -488,6 +488,11 @@ impl State {
         expendable
     }
 
+    /// Whether the metastore may still have expired deletion vectors of a file.
+    pub(crate) fn has_expiring_vectors(&self, id: Uuid) -> bool {
+        self.expiring.vectors.iter().any(|(file, _)| file.id == id)
+    }
+
     /// Follows the commit of an expiry.
     pub(crate) fn finish_expiry(&mut self) {
         let expired = std::mem::take(&mut self.expiring);

@@ -210,6 +210,32 @@ async fn a_damaged_difference_is_repaired_or_refused() {
 }
 
 #[tokio::test]
+async fn a_missing_base_is_found_even_if_its_expiry_has_failed() {
+    let beginning = Beginning::new(async |dir: &Path| filled(dir, true).await).await;
+    for base in [2, 6] {
+        let home = TempDir::new().unwrap();
+        let dir = home.path().join("p");
+        beginning.copy(&dir);
+        let (left, hit) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let hook = Arc::new(At { step: Step::Expire, left, outcome: Outcome::Fail, hit });
+        let options = PartitionOptions { failpoints: Some(hook.clone()), ..PartitionOptions::default() };
+        let partition = Partition::open(&dir, options).unwrap();
+        expire_but(&partition, &[8]).await.unwrap_err();
+        assert!(scrub(&partition).await.unwrap().is_empty());
+
+        let damage = "DELETE FROM deletion_vectors WHERE added_generation = ?1";
+        assert_eq!(metastore(&dir).execute(damage, [base]).unwrap(), 1);
+        assert_eq!(partition.verify().await.unwrap().damaged.len(), 1, "base {base}");
+        let found = |state: FaultState| [(partition.files_to_scrub()[0], FaultPart::DeletionVector, state)];
+        assert_eq!(scrub(&partition).await.unwrap(), found(FaultState::Corrupt), "base {base}");
+        hook.left.store(usize::MAX, Ordering::SeqCst);
+        assert_eq!(scrub(&partition).await.unwrap(), found(FaultState::Repaired), "base {base}");
+        assert!(partition.verify().await.unwrap().damaged.is_empty(), "base {base}");
+        check_reopened(partition, &[8, NEWEST]).await;
+    }
+}
+
+#[tokio::test]
 async fn a_log_that_outgrows_the_data_is_cut_unless_its_limit_is_set_and_the_versions_stay() {
     let dir = TempDir::new().unwrap();
     let partition = filled(dir.path(), true).await;
