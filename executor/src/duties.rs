@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use crate::{
     copy::TransferService,
     disk::measure_disk,
-    host::{Mailbox, PartitionHost, Scrubber},
+    host::{Ballast, Mailbox, PartitionHost, Scrubber},
     ingest::Ingest,
     measure,
     session::{DiskGauge, SessionStatus},
@@ -58,13 +58,15 @@ async fn sweep(parts: Parts) {
     let mut ticker = tokio::time::interval(SWEEP_EVERY);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut index_files = Default::default();
+    let mut ballast = Ballast::default();
     for round in 0_usize.. {
         ticker.tick().await;
         if let Ok(space) = measure_disk(parts.dir.clone(), parts.disk_reserve).await {
             parts.disk.set(host.used_bytes(), space.free_bytes);
             space.record("executor");
+            ballast.renew(&parts.dir, space).await;
             if space.is_full() {
-                host.reclaim_space().await;
+                host.reclaim_space(&mut ballast).await;
             }
         }
         parts.ingest.reap().await;

@@ -48,8 +48,15 @@ impl Partition {
             return Ok(GarbageReport::default());
         }
         self.blocking("collecting garbage", move |inner| {
-            let report = collect(inner, now_ms)?;
             let tuning = inner.tuning().metastore;
+            let report = match collect(inner, now_ms) {
+                // The commit needs room in the log, and emptying the log makes some.
+                Err(error) if error.is_disk_full() => {
+                    inner.metastore.lock().drain_log(&MetastoreTuning { truncate_bytes: 0, ..tuning })?;
+                    collect(inner, now_ms)?
+                }
+                other => other?,
+            };
             let vacuum = *inner.vacuum.read();
             // It needs room in the log, which a full disk may lack.
             if let Err(error) = inner.metastore.lock().vacuum(vacuum) {

@@ -272,6 +272,25 @@ async fn a_partition_on_a_full_disk_opens_and_reads_and_recovers() {
     assert_eq!(ids(&partition, None).await, (0..3_000).collect::<Vec<_>>());
     assert!(partition.verify().await.unwrap().damaged.is_empty());
     assert_eq!(data_files(&dir).len() as u64, partition.summary().files);
+
+    // An expiry makes do with the room of the log, if free pages let a checkpoint empty it.
+    partition.set_vacuum(Vacuum::Off);
+    let mut pins = Vec::new();
+    for _ in 0..20 {
+        pins.push(partition.pin(None).unwrap());
+        put(&partition, WriteMode::Overwrite, &[numbers(0, 10)]).await;
+        // It only keeps the log short.
+        partition.collect_garbage(SystemTime::now()).await.unwrap();
+    }
+    drop(pins);
+    partition.collect_garbage(SystemTime::now()).await.unwrap();
+    for _ in 0..2 {
+        put(&partition, WriteMode::Overwrite, &[numbers(0, 3)]).await;
+    }
+    disk.fill();
+    assert_eq!(partition.collect_garbage(SystemTime::now()).await.unwrap().files, 2);
+    drop(partition);
+    assert_eq!(ids(&Partition::open(&dir, options()).unwrap(), None).await, [0, 1, 2]);
 }
 
 /// The disk fills up at a step of a rewriting or of making an index.

@@ -91,7 +91,7 @@ pub use self::{
     table_params::TableTuning,
     verify::verify_directory,
 };
-pub(crate) use self::{mailbox::Mailbox, seen::SeenFile};
+pub(crate) use self::{mailbox::Mailbox, reclaim::Ballast, seen::SeenFile};
 use crate::{fetch::Copies, lease::Lease, options::RestoreLimits, snapshots::Snapshots};
 
 /// A partition that can be served now.

@@ -1,23 +1,61 @@
 //! On a full disk, superseded versions go before their retention ends, so that deleting rows frees space.
-use std::time::{Duration, SystemTime};
+use std::{
+    fs::File,
+    path::Path,
+    time::{Duration, SystemTime},
+};
 
+use ancho_common::disk::{Disk, occupy};
 use tracing::warn;
 
 use super::PartitionHost;
 
 /// Enough for a statement that is being planned to pin its version.
 const FULL_DISK_RETENTION: Duration = Duration::from_secs(10);
+/// Twice the log of a metastore at its checkpoint.
+const BALLAST_BYTES: u64 = 8 << 20;
+/// The ballast is at most this part of the reserve, and of the free space.
+const BALLAST_SHARE: u64 = 4;
+
+/// Disk space for the commit of an expiry, which comes before any file is removed. Another program can take the reserve, but
+/// not this.
+#[derive(Default)]
+pub(crate) struct Ballast(Option<File>);
+
+impl Ballast {
+    /// Occupies the space in `dir`, unless it has it already or the disk cannot spare it.
+    pub(crate) async fn renew(&mut self, dir: &Path, disk: Disk) {
+        let bytes = BALLAST_BYTES.min(disk.reserve_bytes / BALLAST_SHARE);
+        if self.0.is_some() || bytes == 0 || bytes > disk.free_bytes / BALLAST_SHARE {
+            return;
+        }
+        let path = dir.join("reserve");
+        match tokio::task::spawn_blocking(move || occupy(&path, bytes)).await.unwrap_or_else(|e| Err(e.into())) {
+            Ok(file) => self.0 = Some(file),
+            Err(error) => warn!(%error, "cannot reserve disk space for removing superseded versions"),
+        }
+    }
+
+    /// Gives the space back if its lack caused the error. Answers whether another attempt is worthwhile.
+    fn release_for(&mut self, error: &cayenne::Error) -> bool {
+        error.is_disk_full() && self.0.take().is_some()
+    }
+}
 
 impl PartitionHost {
     /// Removes the files of superseded versions that nobody has pinned.
-    pub(crate) async fn reclaim_space(&self) {
+    pub(crate) async fn reclaim_space(&self, ballast: &mut Ballast) {
         let early = SystemTime::now() + self.options.partitions.retention.grace.saturating_sub(FULL_DISK_RETENTION);
         let mut bytes = 0_u64;
         for slot in self.all_slots() {
             if slot.assignment().is_some()
                 && let Ok(partition) = slot.partition()
             {
-                match partition.collect_garbage(early).await {
+                let mut collected = partition.collect_garbage(early).await;
+                if collected.as_ref().is_err_and(|error| ballast.release_for(error)) {
+                    collected = partition.collect_garbage(early).await;
+                }
+                match collected {
                     Ok(removed) => bytes += removed.bytes,
                     Err(error) => warn!(place = %slot.place(), %error, "cannot remove superseded versions"),
                 }
@@ -25,6 +63,29 @@ impl PartitionHost {
         }
         if bytes > 0 {
             warn!(bytes, "the disk was full, so superseded versions were removed early");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_ballast_is_released_only_for_a_full_disk_and_taken_again_when_there_is_room() {
+        let (dir, mut ballast) = (tempfile::tempdir().unwrap(), Ballast::default());
+        let disk = |free_bytes: u64| Disk { total_bytes: 1 << 20, free_bytes, reserve_bytes: 16 << 10 };
+        let error = |kind: io::ErrorKind| cayenne::Error::Io { action: "write", path: "f".into(), source: kind.into() };
+        let full = error(io::ErrorKind::StorageFull);
+        for _ in 0..2 {
+            ballast.renew(dir.path(), disk(8 << 10)).await;
+            assert!(!ballast.release_for(&full));
+            ballast.renew(dir.path(), disk(16 << 10)).await;
+            assert_eq!(ballast.0.as_ref().unwrap().metadata().unwrap().len(), 4 << 10);
+            assert!(!ballast.release_for(&error(io::ErrorKind::PermissionDenied)));
+            assert!(ballast.release_for(&full));
         }
     }
 }
