@@ -51,15 +51,16 @@ fn data_files(partition: &Path) -> anyhow::Result<BTreeSet<String>> {
     Ok(names)
 }
 
-/// Whether a data file of any partition shares a base.
-pub(super) fn has_pieces(partitions: &Path) -> anyhow::Result<bool> {
+/// The suffixes of the data files that share a base, in all partitions.
+pub(crate) fn suffixes(partitions: &Path) -> anyhow::Result<BTreeSet<PathBuf>> {
+    let mut found = BTreeSet::new();
     for partition in fs::read_dir(partitions)? {
-        let mut files = fs::read_dir(partition?.path().join("files"))?.flatten();
-        if files.any(|file| file.path().extension().is_some_and(|extension| extension == "suffix")) {
-            return Ok(true);
-        }
+        // A partition that is being copied or removed may have no files.
+        let Ok(files) = fs::read_dir(partition?.path().join("files")) else { continue };
+        let paths = files.flatten().map(|file| file.path());
+        found.extend(paths.filter(|path| path.extension().is_some_and(|extension| extension == "suffix")));
     }
-    Ok(false)
+    Ok(found)
 }
 
 /// A disk of its own for a folder.

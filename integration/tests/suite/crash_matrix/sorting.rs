@@ -20,7 +20,7 @@ mod full {
             let builder = ProcessBuilder::default().executors(1).partition_wait(Duration::from_secs(2));
             let mut cluster = builder.start().await?;
             let client = cluster.client(0)?;
-            let mut wide = create_unsorted(&client, 1).await?;
+            let mut wide = create_unsorted(&client, "replicas = 1").await?;
             // These leave one file, so the sort is the only pass.
             wide.change(&client, &[Change::Delete(1), Change::Values]).await?;
 

@@ -1,29 +1,49 @@
 //! An executor dies at each step of an update that derives a file from a derived one.
+use ancho_integration::cluster::processes::Processes;
+use anyhow::{Result, ensure};
+
+use super::{VICTIM, arm, disk::suffixes, wait_tidy};
+use crate::faults::{
+    wait_whole,
+    wide::{Change, Wide, as_of, version},
+};
+
+/// Starts the victim anew with a failpoint for the next [`Change::Values`].
+pub(super) async fn arm_update(cluster: &mut Processes, wide: &mut Wide, failpoint: &str) -> Result<()> {
+    let client = cluster.client(0)?;
+    // This leaves compaction nothing to meet the step with, and shows that the same update derives files.
+    wide.change(&client, &[Change::Optimize, Change::DeleteByKey, Change::Values]).await?;
+    ensure!(!suffixes(&cluster.executor_dir(VICTIM).join("partitions"))?.is_empty(), "no derived file shares a base");
+    arm(cluster, failpoint).await?;
+    cluster.wait_executors_ready().await?;
+    wait_whole(&client).await?;
+    wide.check_all(&client).await
+}
+
+/// The update is the one version after the former one, and has left no file behind.
+pub(super) async fn check_updated(cluster: &Processes, wide: &Wide, (former, at): (&Wide, i64)) -> Result<()> {
+    let client = cluster.client(0)?;
+    wait_whole(&client).await?;
+    wide.check_all(&client).await?;
+    ensure!(version(&client).await? == at + 1, "the update is not one version");
+    former.check(&client, &as_of(at)).await?;
+    wait_tidy(cluster).await
+}
+
 mod full {
-    use ancho_integration::{
-        cluster::processes::{ProcessBuilder, Processes},
-        run, turns,
-    };
-    use anyhow::{Context, Result, ensure};
+    use ancho_integration::{cluster::processes::ProcessBuilder, run, turns};
+    use anyhow::Context;
     use futures::future::try_join;
 
+    use super::*;
     use crate::{
-        crash_matrix::{VICTIM, arm, disk::has_pieces, start_unarmed, wait_dead, wait_tidy},
-        faults::{
-            wait_whole,
-            wide::{Change, PATIENCE, Wide, as_of, version},
-        },
+        crash_matrix::{start_unarmed, wait_dead},
+        faults::wide::PATIENCE,
     };
 
     async fn killed_at(step: &str, cluster: &mut Processes, wide: &mut Wide) -> Result<()> {
         let client = cluster.client(0)?;
-        // This leaves compaction nothing to meet the step with, and shows that the same update derives files.
-        wide.change(&client, &[Change::Optimize, Change::DeleteByKey, Change::Values]).await?;
-        ensure!(has_pieces(&cluster.executor_dir(VICTIM).join("partitions"))?, "no derived file shares a base");
-        arm(cluster, &format!("{step}:0:kill")).await?;
-        cluster.wait_executors_ready().await?;
-        wait_whole(&client).await?;
-        wide.check_all(&client).await?;
+        arm_update(cluster, wide, &format!("{step}:0:kill")).await?;
         ensure!(!cluster.executor_ended(VICTIM)?, "the step is met before the update");
 
         let (former, at) = (wide.clone(), version(&client).await?);
@@ -40,11 +60,7 @@ mod full {
         try_join(updating, restarting).await?;
 
         cluster.wait_executors_ready().await?;
-        wait_whole(&client).await?;
-        wide.check_all(&client).await?;
-        ensure!(version(&client).await? == at + 1, "the update is not one version");
-        former.check(&client, &as_of(at)).await?;
-        wait_tidy(cluster).await
+        check_updated(cluster, wide, (&former, at)).await
     }
 
     fn killed(replicas: usize, steps: &'static [&'static str]) {

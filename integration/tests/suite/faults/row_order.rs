@@ -1,4 +1,4 @@
-//! A partition that was sorted for its queries keeps its rows and its order through failover, restarts and moves.
+//! A partition that compaction has sorted keeps its rows and its order through failover, restarts, moves and snapshots.
 use ancho_integration::{Client, client::sorted_rows, wait_until};
 use anyhow::{Result, ensure};
 
@@ -8,11 +8,17 @@ use crate::optimizer::scan_metric;
 /// Some hundred of these make the partition take on the order of `g`.
 pub(crate) const HOT: &str = "SELECT count(*) FROM t WHERE g = 7";
 
-/// One partition of six zones, each of which has all values of `g`.
-pub(crate) async fn create_unsorted(client: &Client, replicas: usize) -> Result<Wide> {
-    let options = format!("replicas = {replicas}, spread = 'off', cayenne_compaction_background_interval_ms = 500");
-    let mut wide = Wide::load(client, 42_000, &options, "").await?;
+/// One partition, in the order of its key.
+async fn create(client: &Client, keys: i64, options: &str) -> Result<Wide> {
+    let options = format!("{options}, spread = 'off', cayenne_compaction_background_interval_ms = 500");
+    let mut wide = Wide::load(client, keys, &options, "").await?;
     wide.apply(client, Change::Optimize).await?;
+    Ok(wide)
+}
+
+/// One partition of six zones, each of which has all values of `g`.
+pub(crate) async fn create_unsorted(client: &Client, options: &str) -> Result<Wide> {
+    let wide = create(client, 42_000, options).await?;
     ensure!(scan_metric(client, HOT, "zones_pruned").await? == 0, "the rows are sorted already");
     Ok(wide)
 }
@@ -45,7 +51,7 @@ mod full {
     use super::*;
     use crate::faults::{
         cluster_of, drain_primary, lose, primary_number, wait_drained, wait_whole,
-        wide::{as_of, version},
+        wide::{RESTORED, as_of, snapshot, version},
     };
 
     /// Scans until the partition is sorted. Rows are changed by key before the sort, and as it begins.
@@ -71,7 +77,7 @@ mod full {
             let mut cluster = cluster_of(2).schedulers(3).start().await?;
             let leader = cluster.wait_leader(PATIENCE).await?;
             let client = cluster.client(leader)?;
-            let mut wide = create_unsorted(&client, 1).await?;
+            let mut wide = create_unsorted(&client, "replicas = 1").await?;
             let (unsorted, at) = (wide.clone(), version(&client).await?);
             learn(&cluster, &client, &mut wide).await?;
             let learned = wait_learned(&client).await?;
@@ -107,7 +113,7 @@ mod full {
             let _turn = turns::shared().await?;
             let mut cluster = cluster_of(3).start().await?;
             let client = cluster.client(0)?;
-            let mut wide = create_unsorted(&client, 2).await?;
+            let mut wide = create_unsorted(&client, "replicas = 2").await?;
             wait_whole(&client).await?;
             learn(&cluster, &client, &mut wide).await?;
             wait_learned(&client).await?;
@@ -122,6 +128,87 @@ mod full {
             wide.change(&client, &[Change::Upsert, Change::Optimize, Change::Values]).await?;
             wait_sorted(&client).await.context("after a compaction")?;
             wide.check_all(&client).await?;
+            cluster.stop().await
+        });
+    }
+
+    #[test]
+    fn snapshots_from_before_and_after_a_learned_order_are_restored() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let store = tempfile::tempdir()?;
+            let mut cluster = cluster_of(1).start().await?;
+            let client = cluster.client(0)?;
+            let options = format!("durability = 'local', snapshots_location = 'file://{}'", store.path().display());
+            let mut wide = create_unsorted(&client, &options).await?;
+            let (unsorted, first) = (wide.clone(), snapshot(&client).await?);
+            learn(&cluster, &client, &mut wide).await?;
+            wide.change_by_key(&cluster, &client).await?;
+            ensure!(snapshot(&client).await? != first);
+
+            lose(&mut cluster, 0)?;
+            cluster.start_executor(0)?;
+            wide.check_all(&client).await.context("on an empty disk")?;
+            ensure!(cluster.metric(RESTORED).await? > 0.0, "nothing was restored");
+            wait_learned(&client).await?;
+            wait_sorted(&client).await?;
+
+            client.update(&format!("RESTORE TABLE t FROM SNAPSHOT '{first}'")).await?;
+            unsorted.check_all(&client).await.context("after the restore")?;
+            cluster.stop().await
+        });
+    }
+
+    /// Waits until a range of keys is in under four zones. Unsorted, the scattered rows alone have it in three.
+    async fn wait_in_key_order(client: &Client) -> Result<()> {
+        let range = "SELECT max(g) FROM t WHERE k BETWEEN 28000 AND 30000";
+        wait_until("the new file is sorted", PATIENCE, || async {
+            let total = scan_metric(client, range, "zones_total").await?;
+            let pruned = scan_metric(client, range, "zones_pruned").await?;
+            ensure!(pruned > 0 && total < pruned + 4, "{pruned} of {total} zones are skipped");
+            Ok(Some(()))
+        })
+        .await
+    }
+
+    #[test]
+    fn a_scattered_write_is_sorted_and_reaches_followers_and_snapshots() {
+        const REWRITTEN: &str = r#"cayenne_compaction_rows_total{kind="written"}"#;
+        run(async {
+            let _turn = turns::shared().await?;
+            let store = tempfile::tempdir()?;
+            // One stream writes one file, which has enough rows to be sorted.
+            let mut cluster = cluster_of(3).streams(1).start().await?;
+            let client = cluster.client(0)?;
+            let options = format!(
+                "replicas = 2, durability = 'replicated', snapshots_location = 'file://{}'",
+                store.path().display()
+            );
+            let mut wide = create(&client, 63_000, &options).await?;
+            wait_whole(&client).await?;
+            // The aggregate now has states, which the sort must not leave stale.
+            wide.check_all(&client).await?;
+
+            let rewritten = cluster.metric(REWRITTEN).await?;
+            wide.apply(&client, Change::Scatter).await?;
+            let (scattered, at) = (wide.clone(), version(&client).await?);
+            wide.change_by_key(&cluster, &client).await?;
+            wait_until("compaction rewrites the new file", PATIENCE, || async {
+                Ok((cluster.metric(REWRITTEN).await? >= rewritten + 20_000.0).then_some(()))
+            })
+            .await?;
+            wait_in_key_order(&client).await?;
+            wide.check_all(&client).await?;
+            scattered.check(&client, &as_of(at)).await.context("time travel")?;
+
+            let (sorted, id) = (wide.clone(), snapshot(&client).await?);
+            // The follower needs the sorted file for these.
+            wide.change_by_key(&cluster, &client).await?;
+            let lost = primary_number(&cluster, &client, 3).await?;
+            lose(&mut cluster, lost)?;
+            wide.check_all(&client).await.context("after the failover")?;
+            wait_in_key_order(&client).await?;
+            sorted.check(&client, &format!("t FOR SNAPSHOT AS OF '{id}'")).await?;
             cluster.stop().await
         });
     }

@@ -3,7 +3,12 @@
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use ancho_common::error::ErrorKind;
-use ancho_integration::{Client, Failure, client::sorted_rows, cluster::processes::Processes, wait_until};
+use ancho_integration::{
+    Client, Failure,
+    client::{first_column, sorted_rows},
+    cluster::processes::Processes,
+    wait_until,
+};
 use anyhow::{Context, Result, bail, ensure};
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -20,7 +25,8 @@ const FEW_KEYS: i64 = 6_000;
 const CALLS: &str = "count(*), count(v), sum(v), min(v), max(v)";
 /// Values that the index is asked for: rows have them, had them, or will.
 const INDEXED: [i64; 5] = [-7, 7, 993, 1007, 2007];
-const BY_KEY: [&str; 2] =
+pub(super) const RESTORED: &str = "ancho_executor_restored_bytes_total";
+pub(super) const BY_KEY: [&str; 2] =
     [r#"ancho_short_path_statements_total{kind="update"}"#, r#"ancho_short_path_statements_total{kind="delete"}"#];
 
 /// The first three change 30 % of the rows: enough to derive files, and too few for compaction to hide that they did not.
@@ -38,6 +44,8 @@ pub(crate) enum Change {
     /// Deletes so many of every 53 rows.
     Delete(i64),
     Upsert,
+    /// Writes 32 % of the rows again, in no order. That is too few for compaction to drop the former ones.
+    Scatter,
     Optimize,
 }
 
@@ -65,6 +73,11 @@ pub(crate) struct Write {
 }
 
 impl Write {
+    /// Makes one try, whatever comes of it.
+    pub(crate) async fn send_once(&self, client: &Client) -> Result<i64, Failure> {
+        client.update(&self.sql).await
+    }
+
     /// Sends it until it is applied, once.
     pub(crate) async fn send(&self, client: &Client) -> Result<()> {
         let client = client.clone().with_header("x-ancho-request-id", &Uuid::new_v4().to_string())?;
@@ -135,6 +148,11 @@ impl Wide {
                 let first = turn * 331 % (keys - 100);
                 self.upsert(first..first + 100)
             }
+            Change::Scatter => {
+                let rows = keys * 32 / 100;
+                let source = format!("(SELECT value * 7919 % {keys} AS value FROM range(0, {rows})) AS r");
+                self.upsert_from(&source, (0..rows).map(|n| n * 7919 % keys).collect())
+            }
             Change::Optimize => Write { sql: "OPTIMIZE TABLE t".to_owned(), rows: 0 },
         }
     }
@@ -149,6 +167,12 @@ impl Wide {
     }
 
     fn upsert(&mut self, keys: Range<i64>) -> Write {
+        let source = format!("range({}, {})", keys.start, keys.end);
+        self.upsert_from(&source, keys.collect())
+    }
+
+    /// `source` has these keys as `value`.
+    fn upsert_from(&mut self, source: &str, keys: Vec<i64>) -> Write {
         let (mut columns, mut values) = (String::new(), String::new());
         for n in self.noisy_columns() {
             columns.push_str(&format!(", p{n}"));
@@ -156,11 +180,10 @@ impl Wide {
         }
         let sql = format!(
             "INSERT INTO t (k, g, v, note, p1, p2{columns}) SELECT value, value % 100, value % 499, 'new', \
-             'a' || value % 97, 'b' || value % 7{values} FROM range({}, {})",
-            keys.start, keys.end
+             'a' || value % 97, 'b' || value % 7{values} FROM {source}"
         );
-        let rows = keys.end.abs_diff(keys.start);
-        self.rows.extend(keys.map(|k| (k, Row { g: k % 100, v: Some(k % 499), note: "new".to_owned() })));
+        let rows = keys.len() as u64;
+        self.rows.extend(keys.into_iter().map(|k| (k, Row { g: k % 100, v: Some(k % 499), note: "new".to_owned() })));
         Write { sql, rows }
     }
 
@@ -354,6 +377,13 @@ async fn stored_rows(client: &Client) -> Result<u64> {
 pub(crate) async fn version(client: &Client) -> Result<i64> {
     let found = rows(client, "SELECT max(version) FROM system.versions WHERE table_name = 't'").await?;
     Ok(found.concat().concat().parse()?)
+}
+
+/// Takes a snapshot, and returns its ID.
+pub(super) async fn snapshot(client: &Client) -> Result<String> {
+    client.update("CREATE SNAPSHOT OF t").await?;
+    let ids = client.query("SELECT snapshot_id FROM system.snapshots ORDER BY version").await?;
+    first_column(&ids)?.pop().context("no snapshot")
 }
 
 /// What to read the table from as it was.

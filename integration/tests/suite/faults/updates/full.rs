@@ -2,19 +2,18 @@
 use std::time::Duration;
 
 use ancho_common::error::ErrorKind;
-use ancho_integration::{Client, client::first_column, cluster::in_process::ClusterBuilder, run, turns, wait_until};
-use anyhow::{Context, Result, ensure};
+use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns, wait_until};
+use anyhow::{Context, ensure};
 use futures::future::try_join;
 
 use crate::faults::{
     cluster_of, drain_primary, lose, primary_number, wait_drained, wait_whole,
     wide::{
         Change::{self, Delete, DeleteByKey, Merge, Most, Notes, Optimize, UpdateByKey, Upsert, Values},
-        PATIENCE, Wide, as_of, version,
+        PATIENCE, RESTORED, Wide, as_of, snapshot, version,
     },
 };
 
-const RESTORED: &str = "ancho_executor_restored_bytes_total";
 /// Derives loaded, derived and compacted files, with and without deleted rows.
 const HISTORY: [Change; 14] = [
     Values,
@@ -32,13 +31,6 @@ const HISTORY: [Change; 14] = [
     Merge,
     Values,
 ];
-
-/// Takes a snapshot, and returns its ID.
-async fn snapshot(client: &Client) -> Result<String> {
-    client.update("CREATE SNAPSHOT OF t").await?;
-    let ids = client.query("SELECT snapshot_id FROM system.snapshots ORDER BY version").await?;
-    first_column(&ids)?.pop().context("no snapshot")
-}
 
 #[test]
 fn every_version_of_a_history_agrees_with_a_model() {
@@ -150,9 +142,12 @@ fn snapshots_of_derived_files_are_read_restored_and_fill_an_empty_disk() {
         let client = cluster.client(0)?;
         let options = format!("durability = 'local', snapshots_location = 'file://{}'", store.path().display());
         let mut wide = Wide::create(&client, &options).await?;
-        wide.change(&client, &[Values, DeleteByKey]).await?;
+        // Few deletes after many are stored as differences, of which each snapshot must have whole vectors.
+        wide.change(&client, &[Values, Delete(1)]).await?;
+        wide.change_by_key(&cluster, &client).await?;
         let (mut former, first) = (wide.clone(), snapshot(&client).await?);
         wide.change(&client, &[Merge, UpdateByKey, Notes]).await?;
+        wide.change_by_key(&cluster, &client).await?;
         ensure!(snapshot(&client).await? != first);
 
         lose(&mut cluster, 0)?;
