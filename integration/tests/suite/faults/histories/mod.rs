@@ -2,6 +2,7 @@
 mod checker;
 mod full;
 mod nemesis;
+mod table;
 mod workload;
 
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};

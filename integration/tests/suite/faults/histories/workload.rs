@@ -14,7 +14,6 @@ use std::{
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
     Client, Failure,
-    client::sorted_rows,
     history::{
         Key, Outcome,
         lists::{self, Lists, Operation, Transaction},
@@ -28,6 +27,8 @@ use tokio::{
     task::JoinSet,
     time::{Instant, error::Elapsed, sleep, timeout},
 };
+
+use super::table::{DELETABLE, DELETED, SWEEPS, SWEPT, Table};
 
 /// Few keys are in use at a time, so that transactions meet.
 const ACTIVE_KEYS: u64 = 8;
@@ -49,12 +50,18 @@ enum Event {
 pub(super) enum Statement {
     Read(Key),
     Append(Key),
+    /// Appends by key. If the list has no row yet, that is a read of it.
+    Update(Key),
+    /// Of a deletable row that nobody has tried to delete.
+    Delete(Key),
+    /// Updates two columns of all swept rows.
+    Sweep,
 }
 
 pub(super) type Workers = JoinSet<anyhow::Result<()>>;
 
 pub(super) struct Workload {
-    table: &'static str,
+    table: Table,
     path: PathBuf,
     file: Mutex<File>,
     start: Instant,
@@ -62,23 +69,31 @@ pub(super) struct Workload {
     next: AtomicU64,
     /// Acknowledged commits that wrote.
     commits: AtomicU64,
+    /// Deletable rows that were handed out.
+    deletes: AtomicU64,
+    /// Acknowledged sweeps.
+    sweeps: AtomicU64,
+    is_loaded: AtomicBool,
     stop: AtomicBool,
 }
 
 impl Workload {
     /// Creates the table, and a file that is named after it.
-    pub(super) async fn create(client: &Client, table: &'static str) -> anyhow::Result<Arc<Self>> {
-        let layout = "WITH (replicas = 3) PARTITION BY (bucket(3, k))";
-        client.update(&format!("CREATE TABLE {table} (k BIGINT PRIMARY KEY, items VARCHAR) {layout}")).await?;
-        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("history-{table}.jsonl"));
+    pub(super) async fn create(client: &Client, name: &'static str) -> anyhow::Result<Arc<Self>> {
+        let table = Table(name);
+        table.create(client).await?;
+        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("history-{name}.jsonl"));
         println!("the history goes to {}", path.display());
         let file = Mutex::new(File::create(&path)?);
-        let (next, commits, stop) = Default::default();
-        Ok(Arc::new(Self { table, path, file, start: Instant::now(), next, commits, stop }))
+        let (next, commits, deletes, sweeps, is_loaded, stop) = Default::default();
+        Ok(Arc::new(Self { table, path, file, start: Instant::now(), next, commits, deletes, sweeps, is_loaded, stop }))
     }
 
-    /// Starts two writers and a reader on each client. The readers go on while a fault holds up the writers.
-    pub(super) fn spawn(self: &Arc<Self>, clients: &[Client], seed: u64) -> Workers {
+    /// Starts two writers and a reader on each client, and one sweeper. The readers go on while a fault holds up the writers.
+    pub(super) async fn spawn(self: &Arc<Self>, clients: &[Client], seed: u64) -> anyhow::Result<Workers> {
+        if !self.is_loaded.swap(true, Relaxed) {
+            self.table.load(&clients[0]).await?;
+        }
         let (mut workers, mut seeds) = (Workers::new(), StdRng::seed_from_u64(seed));
         self.stop.store(false, Relaxed);
         for client in clients {
@@ -86,24 +101,14 @@ impl Workload {
                 workers.spawn(Arc::clone(self).work(client.clone(), append_share, seeds.random()));
             }
         }
-        workers
+        workers.spawn(Arc::clone(self).sweep(clients.to_vec(), seeds.random()));
+        Ok(workers)
     }
 
     async fn work(self: Arc<Self>, client: Client, append_share: f64, seed: u64) -> anyhow::Result<()> {
         let mut random = StdRng::seed_from_u64(seed);
         while !self.stop.load(Relaxed) {
-            let mut statements = Vec::new();
-            // Readers mostly send single look-ups, which leave the processor to the writers.
-            let single = random.random_bool(if append_share > 0.0 { 0.2 } else { 0.9 });
-            let length: u32 = if single { 1 } else { random.random_range(2..=4) };
-            for _ in 0..length {
-                let key = self.commits.load(Relaxed) / COMMITS_PER_KEY + random.random_range(0..ACTIVE_KEYS);
-                statements.push(if random.random_bool(append_share) {
-                    Statement::Append(key)
-                } else {
-                    Statement::Read(key)
-                });
-            }
+            let statements = self.pick(append_share, &mut random);
             let mut transaction = self.transaction();
             let result = self.attempt(&client, &statements, &mut transaction).await;
             self.record(transaction, result)?;
@@ -112,7 +117,62 @@ impl Workload {
         Ok(())
     }
 
-    /// A single statement runs in autocommit mode, where look-ups take the short path.
+    async fn sweep(self: Arc<Self>, clients: Vec<Client>, seed: u64) -> anyhow::Result<()> {
+        let mut random = StdRng::seed_from_u64(seed);
+        while !self.stop.load(Relaxed) {
+            let mut statements = vec![Statement::Sweep];
+            // A transaction carries no rows over, so both files stay.
+            if random.random_bool(0.25) {
+                statements.push(Statement::Read(SWEEPS));
+            }
+            let client = &clients[random.random_range(0..clients.len())];
+            let mut transaction = self.transaction();
+            let result = self.attempt(client, &statements, &mut transaction).await;
+            self.sweeps.fetch_add(u64::from(result.is_ok()), Relaxed);
+            self.record(transaction, result)?;
+            // The disks keep the files of each sweep for ten minutes.
+            let next = Instant::now() + Duration::from_millis(random.random_range(2000..8000));
+            while !self.stop.load(Relaxed) && Instant::now() < next {
+                sleep(Duration::from_millis(100)).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// The statements of one transaction.
+    fn pick(&self, append_share: f64, random: &mut StdRng) -> Vec<Statement> {
+        if append_share > 0.0 && random.random_bool(0.2) {
+            let deleted = random.random_bool(0.3).then(|| DELETABLE.start + self.deletes.fetch_add(1, Relaxed));
+            return match deleted {
+                Some(key) if DELETABLE.contains(&key) => vec![Statement::Delete(key)],
+                _ => vec![Statement::Update(self.active_key(random))],
+            };
+        }
+        // Readers mostly send single look-ups, which leave the processor to the writers.
+        let single = random.random_bool(if append_share > 0.0 { 0.2 } else { 0.9 });
+        let length: u32 = if single { 1 } else { random.random_range(2..=4) };
+        let statement = |_| {
+            if random.random_bool(append_share) {
+                return Statement::Append(self.active_key(random));
+            }
+            Statement::Read(match random.random_range(0..20_u32) {
+                0 => SWEEPS,
+                // One of the rows that were deleted last, or will be next.
+                1 | 2 => {
+                    let near: u64 = self.deletes.load(Relaxed) + random.random_range(0..4_u64);
+                    DELETABLE.start + near.saturating_sub(3)
+                }
+                _ => self.active_key(random),
+            })
+        };
+        (0..length).map(statement).collect()
+    }
+
+    fn active_key(&self, random: &mut StdRng) -> Key {
+        self.commits.load(Relaxed) / COMMITS_PER_KEY + random.random_range(0..ACTIVE_KEYS)
+    }
+
+    /// A single statement runs in autocommit mode, where look-ups and changes by key take the short paths.
     async fn attempt(
         &self,
         client: &Client,
@@ -120,7 +180,7 @@ impl Workload {
         transaction: &mut Transaction,
     ) -> anyhow::Result<()> {
         if let [statement] = statements {
-            if matches!(statement, Statement::Append(_)) {
+            if !matches!(statement, Statement::Read(_)) {
                 transaction.outcome = Outcome::Unknown;
             }
             return self.execute(client, statements, transaction).await;
@@ -146,34 +206,38 @@ impl Workload {
         transaction: &mut Transaction,
     ) -> anyhow::Result<()> {
         let table = self.table;
-        for statement in statements {
-            match *statement {
+        for &statement in statements {
+            let new_value = || self.next.fetch_add(1, Relaxed);
+            let (key, value, sql, expected) = match statement {
                 Statement::Read(key) => {
-                    let mut found = timeout(CALL_LIMIT, self.read(client, &format!("WHERE k = {key}"))).await??;
-                    transaction.operations.push(Operation::Read(key, found.remove(&key).unwrap_or_default()));
-                    ensure!(found.is_empty(), "a read of list {key} returned {found:?}");
+                    let list = timeout(CALL_LIMIT, table.read(client, key)).await??;
+                    transaction.operations.push(Operation::Read(key, list));
+                    continue;
                 }
                 Statement::Append(key) => {
-                    let value = self.next.fetch_add(1, Relaxed);
-                    transaction.operations.push(Operation::Append(key, value));
-                    let update = format!("UPDATE SET items = {table}.items || ' {value}'");
-                    let sql = format!("INSERT INTO {table} VALUES ({key}, '{value}') ON CONFLICT (k) DO {update}");
-                    let rows = timeout(CALL_LIMIT, client.update(&sql)).await??;
-                    ensure!(rows == 1, "{sql} changed {rows} rows");
+                    let value = new_value();
+                    (key, value, table.upsert(key, value), 1)
                 }
+                Statement::Update(key) => {
+                    let value = new_value();
+                    (key, value, table.update(key, value), 1)
+                }
+                Statement::Delete(key) => (key, DELETED, table.delete(key), 1),
+                Statement::Sweep => {
+                    let value = new_value();
+                    (SWEEPS, value, table.sweep(value), SWEPT.end - SWEPT.start)
+                }
+            };
+            transaction.operations.push(Operation::Append(key, value));
+            let rows = u64::try_from(timeout(CALL_LIMIT, client.update(&sql)).await??)?;
+            if rows == 0 && matches!(statement, Statement::Update(_)) {
+                transaction.operations.pop();
+                transaction.operations.push(Operation::Read(key, Vec::new()));
+            } else {
+                ensure!(rows == expected, "{sql} changed {rows} rows");
             }
         }
         Ok(())
-    }
-
-    async fn read(&self, client: &Client, filter: &str) -> anyhow::Result<Lists> {
-        let answer = client.query(&format!("SELECT k, items FROM {} {filter}", self.table)).await?;
-        let mut found = Lists::new();
-        for row in sorted_rows(&answer)? {
-            let list = row[1].split(' ').map(str::parse).collect::<Result<Vec<u64>, _>>()?;
-            ensure!(found.insert(row[0].parse()?, list).is_none(), "a key has two rows: {row:?}");
-        }
-        Ok(found)
     }
 
     /// Records how a transaction ended. Fails if it got a malformed answer.
@@ -222,13 +286,19 @@ impl Workload {
         .await
     }
 
+    /// How many sweeps were acknowledged.
+    pub(super) fn sweeps(&self) -> u64 {
+        self.sweeps.load(Relaxed)
+    }
+
     /// Ends the workers, records the final lists, and returns the anomaly that the file shows.
     pub(super) async fn finish(&self, client: &Client, mut workers: Workers) -> anyhow::Result<Option<String>> {
         self.stop.store(true, Relaxed);
         while let Some(ended) = workers.join_next().await {
             ended??;
         }
-        let last = timeout(Duration::from_secs(90), self.read(client, "")).await??;
+        let last =
+            timeout(Duration::from_secs(90), self.table.read_all(client, self.is_loaded.load(Relaxed))).await??;
         self.write(&Event::FinalLists(last))?;
         anomaly_in(&self.path)
     }
