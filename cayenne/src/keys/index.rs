@@ -22,6 +22,9 @@ use super::write_keys::{StoredRow, WriteKeys};
 
 /// What an integer key takes in an exact index that is full: itself, its position and its slot.
 const LEAST_BYTES_PER_KEY: u64 = 21;
+/// From so many keys on, an exact index grows by what it expects, and at least by an eighth. Doubling would leave up to
+/// half of its memory unused, and turn an index that fits into filters.
+const MANY_KEYS: usize = 1 << 16;
 
 /// The keys of the newest version of a partition and, while it is exact, of recent ones.
 #[derive(Debug)]
@@ -120,6 +123,15 @@ impl KeyIndex {
     pub(crate) fn insert(&mut self, key: Key<'_>, at: Position, time: Option<i64>) {
         match &mut self.content {
             Content::Exact { map, rows, times } => {
+                if map.keys().is_full() && map.len() >= MANY_KEYS && map.get(key).is_none() {
+                    let left_in_file = self.files[at.file as usize].rows.saturating_sub(u64::from(at.row));
+                    let more = (left_in_file as usize).clamp(map.len() / 8, map.len());
+                    map.reserve_exact(more);
+                    rows.reserve_exact(more);
+                    if self.timed {
+                        times.reserve_exact(more);
+                    }
+                }
                 let (number, new) = map.insert(key);
                 if new {
                     rows.push(at);
@@ -145,8 +157,9 @@ impl KeyIndex {
     pub(crate) fn insert_all(&mut self, keys: &WriteKeys, at: impl Fn(usize) -> Option<Position>) {
         // After a load, copying the write's hash table is much faster than building another.
         if matches!(&self.content, Content::Exact { map, .. } if map.len() == 0)
-            && let Some(rows) = (0..keys.len()).map(&at).collect::<Option<Vec<Position>>>()
+            && let Some(mut rows) = (0..keys.len()).map(&at).collect::<Option<Vec<Position>>>()
         {
+            rows.shrink_to(MANY_KEYS);
             let mut times = Times::default();
             if self.timed {
                 (0..keys.len()).for_each(|number| times.push(keys.time(number)));
@@ -368,6 +381,19 @@ mod tests {
             assert_eq!([5, 999].map(|key| index.find(Key::Int64(key))), expected);
             assert!(index.memory() <= budget);
         }
+    }
+
+    #[test]
+    fn a_large_index_is_exact_in_little_more_than_its_keys_take() {
+        let mut index = KeyIndex::new(KeyEncoding::Int64, false, KeyMemory::new(80_000 * 25, None));
+        for keys in [0..80_000_u32, 80_000..80_010] {
+            let file = index.add_file(Uuid::new_v4(), keys.len() as u64);
+            for (key, row) in keys.zip(0..) {
+                index.insert(Key::Int64(key.into()), Position { file, row }, None);
+            }
+        }
+        let last = StoredRow { position: Position { file: 1, row: 9 }, time: None };
+        assert_eq!(index.find(Key::Int64(80_009)), Found::At(last));
     }
 
     #[test]

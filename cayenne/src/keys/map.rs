@@ -27,6 +27,11 @@ impl KeyMap {
         self.keys.len()
     }
 
+    /// As [`KeyStore::reserve_exact`]. The slots grow when they must.
+    pub(crate) fn reserve_exact(&mut self, more: usize) {
+        self.keys.reserve_exact(more);
+    }
+
     /// The number of a key.
     pub(crate) fn get(&self, key: Key<'_>) -> Option<usize> {
         if self.slots.is_empty() {

@@ -57,6 +57,25 @@ impl KeyStore {
         }
     }
 
+    /// Whether another key would make it grow.
+    pub(crate) fn is_full(&self) -> bool {
+        match self {
+            KeyStore::Int64(values) => values.len() == values.capacity(),
+            KeyStore::Rows { ends, .. } => ends.len() == ends.capacity(),
+        }
+    }
+
+    /// Makes room for just so many more keys of the average length.
+    pub(crate) fn reserve_exact(&mut self, more: usize) {
+        match self {
+            KeyStore::Int64(values) => values.reserve_exact(more),
+            KeyStore::Rows { data, ends } => {
+                data.reserve_exact(more * data.len().div_ceil(ends.len().max(1)));
+                ends.reserve_exact(more);
+            }
+        }
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = Key<'_>> {
         (0..self.len()).map(|index| self.get(index))
     }

@@ -19,6 +19,11 @@ impl Times {
         self.known.push(time.is_some());
     }
 
+    pub(crate) fn reserve_exact(&mut self, more: usize) {
+        self.values.reserve_exact(more);
+        self.known.reserve_exact(more);
+    }
+
     pub(crate) fn get(&self, index: usize) -> Option<i64> {
         self.known[index].then(|| self.values[index])
     }
