@@ -10,9 +10,9 @@ use uuid::Uuid;
 
 use super::checked::BlockSums;
 use super::cold::Cold;
+use super::file_set::base::KnownBase;
 use super::record::{FileRecord, Storage};
 use super::resident::Resident;
-use crate::format::hash::HashState;
 use crate::format::layout;
 use crate::schema::TableSchema;
 use crate::stats::DataSummary;
@@ -36,7 +36,7 @@ pub(crate) struct DataFile {
     /// Of bytes that were found to have that hash. After a restart the first read loads them.
     pub(crate) sums: Mutex<Option<BlockSums>>,
     /// As [`FileRecord::base`]. After a restart, the first file that is derived from it hashes the base again.
-    pub(crate) base: Mutex<Option<Arc<HashState>>>,
+    pub(crate) base: Mutex<Option<Arc<KnownBase>>>,
     /// As [`FileRecord::fills_budget`]. It is not stored, since the memory may be another after a restart.
     pub(crate) fills_budget: bool,
     /// Of all rows that the file holds, deleted or not; so are the statistics, which makes them fit for pruning.

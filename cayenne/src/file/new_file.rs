@@ -19,6 +19,7 @@ use vortex::layout::layouts::struct_::StructLayoutEncoding;
 
 use super::checked::read_back;
 use super::context::FileContext;
+use super::file_set::base::KnownBase;
 use super::record::{FileRecord, Storage};
 use super::resident::ResidentWriter;
 use super::tail::damaged;
@@ -90,7 +91,7 @@ fn sync(context: &Arc<FileContext>, sink: HashingSink, mut record: FileRecord) -
     }
     record.sums = Some(sums);
     if record.base.is_none() && bytes >= MIN_BASE_BYTES {
-        record.base = Some(Arc::new(state));
+        record.base = Some(Arc::new(KnownBase::written(state)));
     }
     // The footer has just been read, so it is in the page cache.
     let read = move |range: Range<u64>| {

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use super::file_set::base::KnownBase;
 use super::resident::Resident;
 use super::statistics::Entry;
-use crate::format::hash::HashState;
 use crate::lookup_index::record::RunRecord;
 use crate::stats::DataSummary;
 
@@ -35,8 +35,8 @@ pub(crate) struct FileRecord {
     pub(crate) sha256: [u8; 32],
     /// Of a file that was just read back.
     pub(crate) sums: Option<super::checked::BlockSums>,
-    /// When it is new: the hash after its base. A whole file is its own base, unless it is too small for one.
-    pub(crate) base: Option<Arc<HashState>>,
+    /// When it is new: what is known of its base. A whole file is its own base, unless it is too small for one.
+    pub(crate) base: Option<Arc<KnownBase>>,
     /// When it is new: its values are so long that it could take no more rows.
     pub(crate) fills_budget: bool,
     pub(crate) storage: Storage,

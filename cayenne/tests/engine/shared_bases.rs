@@ -285,6 +285,21 @@ async fn an_update_finds_damage_in_the_former_file() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_check_of_a_base_stands_until_the_base_is_modified() {
+    let dir = TempDir::new().unwrap();
+    let (partition, mut rows) = in_pieces(dir.path()).await;
+    let base = fs::File::options().write(true).open(path(&partition, "base")).unwrap();
+    let modified = base.metadata().unwrap().modified().unwrap();
+    corrupt(&path(&partition, "base"), 0);
+    base.set_modified(modified).unwrap();
+    Update::of_a_tenth(0).commit(&partition, &mut rows).await;
+    assert!(partition.corrupt_files().is_empty());
+    base.set_modified(modified + Duration::from_secs(1)).unwrap();
+    assert!(Update::of_a_tenth(0).stage(&partition).await.is_err());
+    assert_eq!(partition.corrupt_files(), [only_file(&partition)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_that_share_a_corrupt_base_are_each_found_and_repaired() {
     let dir = TempDir::new().unwrap();
     let (partition, mut rows) = (table(dir.path()).await, first_rows());

@@ -49,6 +49,8 @@ pub(crate) struct Derivation {
     pub(crate) read: ReadBytes,
     /// The new file may be in pieces.
     pub(crate) may_share: bool,
+    /// A file of the partition is corrupt, and may have the same base.
+    pub(crate) knows_damage: bool,
     /// The columns that are not copied, in order.
     pub(crate) encoded: Vec<usize>,
     /// Those that hold timestamps as integers, by their place among them.
@@ -162,8 +164,9 @@ impl FileSet {
         };
         context.check_space()?;
         let base = Base::of(&context, &from, &stored).await?;
+        let known = base.as_ref().map(|base| Arc::clone(&base.known));
         let (id, path, hasher) = self.place(from.former.id, base);
-        let (name, base) = (layout::file_name(id), layout::has_base(id).then(|| Arc::new(hasher.state().clone())));
+        let (name, base) = (layout::file_name(id), known.filter(|_| layout::has_base(id)));
         let failed = |source| vortex_error(&context, "write", &name, source);
         let mut intake = self.intake(&from, id)?;
         let _memory = match &self.pool {

@@ -369,7 +369,8 @@ impl StagedWriter {
         // The cold tier uploads whole files, also from a full disk.
         let inner = &self.partition.inner;
         let may_share = inner.cold_tier().is_none() && !inner.damage.lock().contains(&former.id);
-        let from = Derivation { former, read, may_share, encoded, integers, indexes, statistics };
+        let knows_damage = !inner.damage.lock().is_empty();
+        let from = Derivation { former, read, may_share, knows_damage, encoded, integers, indexes, statistics };
         let rows = updated_rows(&waiting.pin, (positions, &from.decoded()), (assigned, columns))?;
         Box::pin(self.files.derive(from, rows)).await
     }
