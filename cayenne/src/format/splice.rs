@@ -39,7 +39,8 @@ use super::sink::HashingSink;
 
 /// Columns of a stored file, and where their segments are.
 pub(crate) struct StoredColumns {
-    layouts: HashMap<String, LayoutRef>,
+    /// Each with the highest number of its segments.
+    layouts: HashMap<String, (LayoutRef, u32)>,
     encodings: Vec<Id>,
     /// All of the file.
     segments: Arc<[SegmentSpec]>,
@@ -62,14 +63,18 @@ impl StoredColumns {
             let missing = || vortex_err!("it has no column '{}'", name);
             // The first slot is that of the validity.
             let column = root.slot(root.struct_fields().find(name).ok_or_else(missing)? + 1)?.ok_or_else(missing)?;
+            let mut last = 0_u32;
             for part in column.depth_first_traversal() {
                 let part = part?;
-                numbers.extend(part.segment_ids().into_iter().map(|id| *id));
+                for id in part.segment_ids() {
+                    last = last.max(*id);
+                    numbers.insert(*id);
+                }
                 if let Some(flat) = part.as_opt::<Flat>().filter(|_| encodings.is_empty()) {
                     encodings = flat.array_ctx().ids().to_vec();
                 }
             }
-            layouts.insert((*name).to_owned(), column);
+            layouts.insert((*name).to_owned(), (column, last));
         }
         let segments = Arc::clone(footer.segment_map());
         let find = |number: u32| segments.get(number as usize).map(|segment| (number, *segment));
@@ -152,6 +157,8 @@ pub(crate) struct Splice {
     encoded: LayoutRef,
     /// The new numbers of the segments that are in the base or copied, by their former ones.
     numbers: HashMap<u32, SegmentId>,
+    /// How many segments are in the base.
+    shared: usize,
 }
 
 impl Splice {
@@ -180,10 +187,10 @@ impl Splice {
         let (mut place, end) = SequenceId::root().split();
         let chunks = rows.map(move |array| VortexResult::Ok((place.advance(), array)));
         let chunks = SequentialStreamAdapter::new(dtype, chunks).sendable();
-        let shared: SegmentSinkRef = segments.clone();
-        let encoded = strategy.write_stream(context, shared, chunks, end, session).await?;
+        let target: SegmentSinkRef = segments.clone();
+        let encoded = strategy.write_stream(context, target, chunks, end, session).await?;
         let output = segments.0.lock().await.take().ok_or_else(|| vortex_err!("the file has been taken"))?;
-        Ok(Self { output, encodings: ReadContext::new(encodings.to_ids()), encoded, numbers })
+        Ok(Self { output, encodings: ReadContext::new(encodings.to_ids()), encoded, shared: numbers.len(), numbers })
     }
 
     /// Of the encoded columns.
@@ -233,7 +240,8 @@ impl Splice {
         let (mut encoded, mut layouts) = (self.encoded.children()?.into_iter(), Vec::new());
         for (name, _) in columns {
             layouts.push(match stored.layouts.get(*name) {
-                Some(layout) => self.renumbered(layout)?,
+                Some((layout, last)) if (*last as usize) < self.shared => Arc::clone(layout),
+                Some((layout, _)) => self.renumbered(layout)?,
                 None => encoded.next().ok_or_else(|| vortex_err!("column '{}' was not written", name))?,
             });
         }
