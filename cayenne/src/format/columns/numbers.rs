@@ -25,6 +25,8 @@ use super::{BLOCK_ROWS, Encoder, Role, Work, ZONE_ROWS, is_below};
 const SKIPPED_BLOCKS: usize = 7;
 /// Those decode slower, so they must shrink a block to this share.
 const WORTHWHILE_PERCENT: u64 = 92;
+/// A trial that may fill a dictionary with so many entries first counts the values.
+const COSTLY_ENTRIES: usize = 4096;
 
 pub(super) struct Numbers {
     dtype: DType,
@@ -170,8 +172,24 @@ fn coded(bits: &Integers, valid: &[bool], plain: &ArrayRef) -> Option<(Dictionar
         return None;
     }
     let limit = (bits.values.len() / 2).min(1 << bits.survey.width().saturating_sub(1).min(16));
+    if limit >= COSTLY_ENTRIES && is_more_distinct(&bits.values, limit) {
+        return None;
+    }
     let (mut dictionary, mut codes) = (Dictionary::default(), Vec::new());
     dictionary.add_integers(&bits.values, valid, limit, &mut codes).then_some((dictionary, codes))
+}
+
+/// Whether more than `limit` values are certainly distinct. It counts their hashes, which is much faster than a dictionary.
+pub(super) fn is_more_distinct(values: &[i64], limit: usize) -> bool {
+    const HASH_BITS: usize = 18;
+    let (mut seen, mut count) = (vec![0_u64; (1 << HASH_BITS) / 64], 0_usize);
+    values.iter().any(|value| {
+        let hash = ((*value as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - HASH_BITS)) as usize;
+        let (word, bit) = (&mut seen[hash / 64], 1_u64 << (hash % 64));
+        count += usize::from(*word & bit == 0);
+        *word |= bit;
+        count > limit
+    })
 }
 
 fn entries(entries: &[u128], dtype: &DType, work: &mut Work) -> VortexResult<ArrayRef> {

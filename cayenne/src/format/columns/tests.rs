@@ -121,3 +121,10 @@ mod full {
         assert!(larger.is_empty(), "{larger:?}");
     }
 }
+
+#[test]
+fn values_are_never_counted_as_more_than_they_are() {
+    let values: Vec<i64> = (0..20_000).map(|row| row % 5000 * 7919).collect();
+    assert!(super::numbers::is_more_distinct(&values, 4096));
+    assert!(!super::numbers::is_more_distinct(&values, 5000));
+}
