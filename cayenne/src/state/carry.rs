@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use roaring::RoaringTreemap;
+use roaring::{RoaringBitmap, RoaringTreemap};
 use uuid::Uuid;
 
 use super::change::summarize;
@@ -48,6 +48,15 @@ pub(crate) fn all_rows(file: &DataFile) -> RoaringTreemap {
     let mut all = RoaringTreemap::new();
     all.insert_range(0..file.summary.rows);
     all
+}
+
+/// The same without runs: roaring subtracts and unites those one at a time, and moves all later ones for each.
+fn all_bits(file: &DataFile) -> RoaringTreemap {
+    let mut all = RoaringBitmap::new();
+    // Files end before their positions need more bits.
+    all.insert_range(0..file.summary.rows as u32);
+    all.remove_run_compression();
+    RoaringTreemap::from_bitmaps([(0, all)])
 }
 
 impl State {
@@ -92,7 +101,7 @@ impl State {
             else {
                 continue;
             };
-            let mut others = all_rows(file) - deleted.positions();
+            let mut others = all_bits(file) - deleted.positions();
             if let Some(gone) = &former.deleted {
                 others -= gone.positions();
             }
@@ -100,8 +109,9 @@ impl State {
                 if !origin.may_carry || !self.can_carry(origin.file) {
                     continue;
                 }
-                let deleted = DeletionVector::new(deleted.positions() | &others);
-                write.deletes.insert(origin.file, deleted);
+                let mut deleted = deleted.positions() | &others;
+                deleted.optimize();
+                write.deletes.insert(origin.file, DeletionVector::new(deleted));
                 let hidden = write.deletes.remove(&file.id).map(|hidden| hidden.positions() - &others);
                 if let Some(hidden) = hidden.filter(|hidden| !hidden.is_empty()) {
                     write.deletes.insert(file.id, DeletionVector::new(hidden));
