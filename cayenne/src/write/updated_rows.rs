@@ -14,8 +14,8 @@ use roaring::RoaringTreemap;
 use super::assigned::Assigned;
 use crate::error::{Error, Result};
 use crate::partition::pin::PinnedVersion;
-use crate::scan::ScanRequest;
 use crate::scan::selected::scan_positions;
+use crate::scan::{ScanRequest, scan};
 
 /// Where the values of a column come from, by its place among the columns that are read and among the assigned ones.
 enum Source {
@@ -35,7 +35,7 @@ struct Merge {
     updated: usize,
 }
 
-/// These columns of the rows at `positions` of the pin's only file: either the updated rows, or all. The values are those of the
+/// These columns of the rows at `positions` of the pin's only file: either the updated rows, or all, which the pin shows. The values are those of the
 /// columns `assigned_to`.
 pub(super) fn updated_rows(
     pin: &PinnedVersion,
@@ -57,7 +57,11 @@ pub(super) fn updated_rows(
     }
     let memory_pool = pin.inner().options.memory_pool.clone();
     let request = ScanRequest { projection: Some(read), in_order: true, memory_pool, ..ScanRequest::default() };
-    let plan = scan_positions(pin, &pin.files()[0], positions, &request)?;
+    // A scan would turn the positions of all rows into bits, one by one.
+    let plan = match is_dense {
+        true => scan_positions(pin, &pin.files()[0], positions, &request)?,
+        false => scan(std::slice::from_ref(pin), &request)?,
+    };
     let stored = plan.execute(0, Arc::new(TaskContext::default()))?;
     let schema = pin.view().schema.project(columns)?.logical;
     let mut merge = Merge { schema, sources, assigned, is_dense, rows: 0, updated: 0 };
