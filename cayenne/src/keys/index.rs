@@ -35,7 +35,7 @@ pub(crate) struct KeyIndex {
     numbers: HashMap<Uuid, u32>,
     content: Content,
     history: History,
-    /// Once it is filtered: the most that a key would take in an exact index.
+    /// Once it is filtered: about the most that a key would take in an exact index.
     bytes_per_key: u64,
     /// Whether a filter was made smaller.
     is_folded: bool,
@@ -268,15 +268,21 @@ impl KeyIndex {
     fn become_filtered(&mut self) {
         let mut filters: Vec<BloomFilter> =
             self.files.iter().map(|file| BloomFilter::with_capacity(file.rows)).collect();
+        let memory = self.memory();
         if let Content::Exact { map, rows, .. } = &self.content {
             let mut key_bytes = 0_usize;
             for (key, at) in map.keys().iter().zip(rows) {
                 key_bytes += if let Key::Bytes(bytes) = key { bytes.len() } else { 0 };
                 filters[at.file as usize].add(key);
             }
-            // Each vector may have just doubled.
-            let more = key_bytes.div_ceil(map.len().max(1)) + if self.timed { 9 } else { 0 };
-            self.bytes_per_key = 2 * (LEAST_BYTES_PER_KEY + more as u64) + 1;
+            self.bytes_per_key = if map.len() >= MANY_KEYS {
+                // A rebuild that needs more ends here again, and raises it.
+                memory.div_ceil(map.len()) as u64 + 1
+            } else {
+                // Each vector may have just doubled.
+                let more = key_bytes.div_ceil(map.len().max(1)) + if self.timed { 9 } else { 0 };
+                2 * (LEAST_BYTES_PER_KEY + more as u64) + 1
+            };
         }
         self.content = Content::Filtered(filters);
         self.history = History::default();
@@ -394,6 +400,9 @@ mod tests {
         }
         let last = StoredRow { position: Position { file: 1, row: 9 }, time: None };
         assert_eq!(index.find(Key::Int64(80_009)), Found::At(last));
+        let memory = index.memory() as u64;
+        index.resize(80_000 * 25, false);
+        assert!(!index.is_exact() && (memory..memory + memory / 10).contains(&index.exact_bytes(80_010)));
     }
 
     #[test]

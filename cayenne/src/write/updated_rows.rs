@@ -35,8 +35,8 @@ struct Merge {
     updated: usize,
 }
 
-/// These columns of the rows at `positions` of the pin's only file: either the updated rows, or all, which the pin shows. The values are those of the
-/// columns `assigned_to`.
+/// These columns of the rows at `positions` of the pin's only file: either the updated rows, or all, which the pin shows.
+/// The values are those of the columns `assigned_to`.
 pub(super) fn updated_rows(
     pin: &PinnedVersion,
     (positions, columns): (RoaringTreemap, &[usize]),
