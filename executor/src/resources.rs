@@ -8,6 +8,7 @@
 //! | the rest | one pool of queries and writes; each query has a share, and spills beyond it |
 //!
 //! What finds no room fails alone, with `RESOURCE_EXHAUSTED`. Spilled rows go to the disk of the data directory.
+mod closer;
 mod spill;
 
 use std::{

@@ -13,12 +13,15 @@ use datafusion::{
 };
 use futures::stream::BoxStream;
 
+use super::closer::{Closer, KeptOpen};
 use crate::disk::DiskSpace;
 
 /// A writer checks the free space once for this many bytes, so each may exceed the limit by as much.
 const CHECK_EVERY: usize = 1 << 20;
 /// For so many spilled bytes, one stays free for writes, which are refused at the reserve.
 const SPILLED_PER_FREE: u64 = 4;
+/// Smaller files are not worth handing to the [`Closer`].
+const LARGE_FILE_BYTES: u64 = 1 << 20;
 
 /// Creates spill files in `dir` that together take at most four fifths of the space above `reserve`.
 ///
@@ -29,8 +32,7 @@ pub(super) fn files(dir: PathBuf, reserve: u64) -> Result<Arc<dyn TempFileFactor
         .with_mode(DiskManagerMode::Directories(vec![dir.clone()]))
         .with_max_temp_directory_size(u64::MAX)
         .build()?;
-    let manager = Arc::new(manager);
-    Ok(Arc::new(Guarded { inner: Arc::clone(&manager), reserve: Reserve { dir, bytes: reserve, manager } }))
+    Ok(Arc::new(Reserve { dir, bytes: reserve, manager: Arc::new(manager), closer: Closer::start() }))
 }
 
 /// Whether `needed` more bytes may be spilled.
@@ -43,10 +45,18 @@ struct Reserve {
     dir: PathBuf,
     bytes: u64,
     manager: Arc<DiskManager>,
+    closer: Closer,
 }
 
 impl Reserve {
     fn check(&self, needed: usize) -> io::Result<()> {
+        self.check_now(needed).or_else(|_| {
+            self.closer.wait();
+            self.check_now(needed)
+        })
+    }
+
+    fn check_now(&self, needed: usize) -> io::Result<()> {
         let DiskSpace { total, free } = DiskSpace::of(&self.dir).map_err(|e| io::Error::other(e.to_string()))?;
         let spilled = self.manager.used_disk_space();
         // Some file systems report no size.
@@ -64,19 +74,29 @@ impl Reserve {
     }
 }
 
-/// DataFusion's own disk manager or file, whose writers respect the reserve.
-struct Guarded<T> {
-    inner: T,
-    reserve: Reserve,
-}
-
-impl TempFileFactory for Guarded<Arc<DiskManager>> {
+impl TempFileFactory for Reserve {
     fn create_temp_file(&self, description: &str) -> Result<Arc<dyn SpillFile>> {
-        Ok(Arc::new(Guarded { inner: self.inner.create_tmp_file(description)?, reserve: self.reserve.clone() }))
+        Ok(Arc::new(Guarded { inner: self.manager.create_tmp_file(description)?, reserve: self.clone(), last: None }))
     }
 }
 
-impl SpillFile for Guarded<Arc<dyn SpillFile>> {
+/// DataFusion's own file, whose writers respect the reserve.
+struct Guarded {
+    inner: Arc<dyn SpillFile>,
+    reserve: Reserve,
+    /// It must be dropped after `inner`, which deletes the file.
+    last: Option<KeptOpen>,
+}
+
+impl Drop for Guarded {
+    fn drop(&mut self) {
+        if let Some(path) = self.inner.path().filter(|_| self.inner.size() >= Some(LARGE_FILE_BYTES)) {
+            self.last.get_or_insert_with(|| self.reserve.closer.keep_open(path));
+        }
+    }
+}
+
+impl SpillFile for Guarded {
     fn path(&self) -> Option<&Path> {
         self.inner.path()
     }
@@ -133,5 +153,17 @@ mod tests {
         let spilled = (0..free).take_while(|&spilled| has_room(free - spilled, reserve, spilled, 1)).count();
         assert_eq!(spilled, 800);
         assert!(!has_room(free, u64::MAX, 0, 1));
+    }
+
+    #[test]
+    fn a_large_file_loses_its_name_at_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let factory = files(dir.path().to_owned(), 0).unwrap();
+        let file = factory.create_temp_file("a test").unwrap();
+        file.open_writer().unwrap().write_all(&vec![0; LARGE_FILE_BYTES as usize]).unwrap();
+        let path = file.path().unwrap().to_owned();
+        assert!(path.exists());
+        drop(file);
+        assert!(!path.exists());
     }
 }

@@ -49,10 +49,11 @@ impl Stored {
 }
 
 struct Reader {
+    /// It is closed before `stored` deletes the file, since the last close of a deleted file waits for the disk.
+    open: Option<File>,
     stored: Stored,
     schema: SchemaRef,
     read_bytes: usize,
-    open: Option<File>,
     /// The first piece that has not been read.
     next: usize,
     /// Read, but not decoded.
