@@ -204,6 +204,9 @@ impl Join {
             }
             Stored::Disk(builds) if spec.ordered => self.join_in_order(builds, input, output).await,
             Stored::Disk(builds) if builds.len() > 1 && !side.is_shared && !spec.null_aware => {
+                // So that each file is deleted once it has been read.
+                let builds = builds.clone();
+                drop(side);
                 self.join_hybrid(builds, input, output).await
             }
             Stored::Disk(builds) => {
@@ -214,11 +217,11 @@ impl Join {
                 drop(input);
                 let parts = parts.finish()?;
                 if !spec.tracks_build() {
-                    return self.join_parts(builds, vec![parts], seen, output).await;
+                    return self.join_parts(builds.clone(), vec![parts], seen, output).await;
                 }
                 // A build row's fate depends on all streams. So that none waits for another, the last one joins for all.
                 match side.leave(seen, Some(parts)) {
-                    Some(all) => self.join_parts(builds, all.probes, all.seen, output).await,
+                    Some(all) => self.join_parts(builds.clone(), all.probes, all.seen, output).await,
                     None => Ok(()),
                 }
             }

@@ -114,12 +114,12 @@ impl Join {
     /// Holds as many parts of the build side as fit, so that the probe rows with their keys need not be spilled.
     pub(super) async fn join_hybrid(
         &self,
-        builds: &[Spilled],
+        mut builds: Vec<Spilled>,
         mut input: SendableRecordBatchStream,
         output: &mut Output,
     ) -> Result<()> {
         // With its first batch, the joins on the probe side have taken their memory.
-        let (mut builds, mut seen) = (builds.to_vec(), Seen::default());
+        let mut seen = Seen::default();
         let mut next = self.next_probe(&mut input, &mut seen).await?;
         let mut held = Collected::new(&self.spec, &self.context);
         for part in &mut builds {
@@ -144,7 +144,7 @@ impl Join {
         drop((input, probe));
         self.emit_build(&build, seen, output).await?;
         drop(build);
-        self.join_parts(&builds, vec![parts.finish()?], seen, output).await
+        self.join_parts(builds, vec![parts.finish()?], seen, output).await
     }
 
     /// Starts `probe` with the rows whose key it has, and returns the others.
@@ -160,13 +160,13 @@ impl Join {
 
     pub(super) async fn join_parts(
         &self,
-        builds: &[Spilled],
+        builds: Vec<Spilled>,
         probes: Vec<Vec<Spilled>>,
         seen: Seen,
         output: &mut Output,
     ) -> Result<()> {
-        let mut open = paired(builds, &probes, 1);
-        drop(probes);
+        let mut open = paired(&builds, &probes, 1);
+        drop((builds, probes));
         while let Some(part) = open.pop() {
             if (part.build.rows() == 0 && !self.spec.tracks_probe())
                 || (part.probes.is_empty() && !self.spec.tracks_build())
@@ -290,7 +290,7 @@ impl Join {
         let (builds, probes, schema) = (builds.to_vec(), vec![parts.finish()?], with_number(&join.spec.schema));
         let (mut unordered, outlet) = join.output(None);
         let joined = outlet.stream(Box::pin(async move {
-            join.join_parts(&builds, probes, seen, &mut unordered).await?;
+            join.join_parts(builds, probes, seen, &mut unordered).await?;
             unordered.flush().await
         }));
 
