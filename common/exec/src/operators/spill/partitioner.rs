@@ -80,13 +80,18 @@ impl Partitioner {
     }
 
     fn flush(&mut self) -> Result<()> {
-        for (writer, rows) in self.writers.iter_mut().zip(&mut self.rows) {
+        // Partitions share the cache lines of the input, which a write between two of them would evict.
+        let mut gathered = Vec::new();
+        for (part, rows) in self.rows.iter_mut().enumerate() {
             for chunk in std::mem::take(rows).chunks(self.batch_rows) {
-                writer.push(&gather(&self.schema, &self.held, chunk)?)?;
+                gathered.push((part, gather(&self.schema, &self.held, chunk)?));
             }
         }
         self.held.clear();
         self.held_bytes = 0;
+        for (part, batch) in gathered {
+            self.writers[part].push(&batch)?;
+        }
         Ok(())
     }
 }
