@@ -94,11 +94,6 @@ impl<'a> Probe<'a> {
         self.open.retain(|row| !has_match(*row as usize));
     }
 
-    /// Right after the start: whether each row's key is in the table.
-    pub(super) fn found_keys(&self) -> BooleanBuffer {
-        BooleanBuffer::collect_bool(self.candidates.len(), |row| self.candidates[row] != NONE)
-    }
-
     pub(super) fn tested(&self) -> usize {
         self.tested
     }

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{BooleanArray, BooleanBufferBuilder, RecordBatch, UInt64Array},
+    array::{BooleanBufferBuilder, RecordBatch, UInt64Array},
     compute::filter_record_batch,
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
@@ -121,9 +121,10 @@ impl Join {
         // With its first batch, the joins on the probe side have taken their memory.
         let mut seen = Seen::default();
         let mut next = self.next_probe(&mut input, &mut seen).await?;
-        let mut held = Collected::new(&self.spec, &self.context);
-        for part in &mut builds {
+        let (mut held, mut held_parts) = (Collected::new(&self.spec, &self.context), Vec::new());
+        for (at, part) in builds.iter_mut().enumerate() {
             if next.is_some() && held.make_room(part.rows(), part.bytes()) {
+                held_parts.push(at);
                 let mut rows = self.read(&[std::mem::replace(part, self.build_writer()?.finish()?)]);
                 while let Some(batch) = rows.try_next().await? {
                     self.timed(|| held.push(&batch))?;
@@ -135,9 +136,11 @@ impl Join {
         while let Some(batch) = next {
             for start in (0..batch.num_rows()).step_by(self.batch_size()) {
                 let slice = batch.slice(start, self.batch_size().min(batch.num_rows() - start));
-                let others = self.timed(|| self.start_with_found(&mut probe, &slice))?;
-                self.finish_slice(&mut probe, output).await?;
-                self.scatter(&mut parts, &others).await?;
+                let own = self.timed(|| self.scatter_except(&mut parts, &slice, &held_parts))?;
+                if own.num_rows() > 0 {
+                    self.probe_slice(&mut probe, own, output).await?;
+                }
+                parts.turn.yield_if_due().await;
             }
             next = self.next_probe(&mut input, &mut seen).await?;
         }
@@ -147,15 +150,10 @@ impl Join {
         self.join_parts(builds, vec![parts.finish()?], seen, output).await
     }
 
-    /// Starts `probe` with the rows whose key it has, and returns the others.
-    fn start_with_found(&self, probe: &mut Probe<'_>, batch: &RecordBatch) -> Result<RecordBatch> {
-        probe.start(batch.clone())?;
-        let found = probe.found_keys();
-        // Otherwise the others would come out as unmatched.
-        if self.spec.tracks_probe() {
-            probe.start(filter_record_batch(batch, &BooleanArray::new(found.clone(), None))?)?;
-        }
-        Ok(filter_record_batch(batch, &BooleanArray::new(!&found, None))?)
+    /// Returns the probe rows of the parts that are `held`, and spills the others.
+    fn scatter_except(&self, into: &mut Splitting, batch: &RecordBatch, held: &[usize]) -> Result<RecordBatch> {
+        let left = into.parts.push_except(batch, &evaluate(&self.spec.probe_keys, batch)?, held)?;
+        Ok(filter_record_batch(batch, &left)?)
     }
 
     pub(super) async fn join_parts(

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, RecordBatch},
+    array::{ArrayRef, BooleanArray, BooleanBufferBuilder, RecordBatch},
     datatypes::SchemaRef,
 };
 use datafusion::{error::Result, execution::TaskContext, physical_plan::metrics::SpillMetrics};
@@ -51,20 +51,37 @@ impl Partitioner {
 
     /// `keys` have one value for each row of `batch`.
     pub(in crate::operators) fn push(&mut self, batch: &RecordBatch, keys: &[ArrayRef]) -> Result<()> {
-        if batch.num_rows() == 0 {
-            return Ok(());
-        }
+        self.push_except(batch, keys, &[]).map(drop)
+    }
+
+    /// The same without the rows of the partitions `excepted`. Returns which rows those are.
+    pub(in crate::operators) fn push_except(
+        &mut self,
+        batch: &RecordBatch,
+        keys: &[ArrayRef],
+        excepted: &[usize],
+    ) -> Result<BooleanArray> {
+        let mut left = BooleanBufferBuilder::new(batch.num_rows());
+        left.append_n(batch.num_rows(), false);
         self.splitter.split(keys, batch.num_rows())?;
-        let index = self.held.len();
+        let (index, mut taken) = (self.held.len(), 0);
         for (part, rows) in self.rows.iter_mut().enumerate() {
-            rows.extend(self.splitter.rows_of(part).iter().map(|row| (index, *row as usize)));
+            let own = self.splitter.rows_of(part);
+            if excepted.contains(&part) {
+                own.iter().for_each(|row| left.set_bit(*row as usize, true));
+            } else {
+                rows.extend(own.iter().map(|row| (index, *row as usize)));
+                taken += own.len();
+            }
         }
-        self.held.push(batch.clone());
-        self.held_bytes += used_bytes(batch) + batch.num_rows() * size_of::<(usize, usize)>();
+        if taken > 0 {
+            self.held.push(batch.clone());
+            self.held_bytes += used_bytes(batch) + taken * size_of::<(usize, usize)>();
+        }
         if self.held_bytes >= BUFFER_BYTES || self.held.len() >= BUFFER_BATCHES {
             self.flush()?;
         }
-        Ok(())
+        Ok(BooleanArray::new(left.finish(), None))
     }
 
     /// For rows that a [`Splitter`] of the same level has assigned to `part`.
@@ -102,6 +119,7 @@ mod tests {
 
     use arrow::{
         array::{AsArray, Int64Array},
+        compute::filter_record_batch,
         datatypes::Int64Type,
     };
     use datafusion::physical_plan::{common::collect, metrics::ExecutionPlanMetricsSet};
@@ -138,5 +156,18 @@ mod tests {
         assert_eq!(found.len(), 400);
         assert!(found.values().all(|parts| parts.len() == 2 && parts[0] == parts[1]));
         assert!(split(&parts[0], 1).await.iter().all(|batches| !batches.is_empty()));
+    }
+
+    #[tokio::test]
+    async fn the_rows_of_an_excepted_partition_are_left_to_the_caller() {
+        let keys: ArrayRef = Arc::new(Int64Array::from_iter_values(0..400));
+        let batch = RecordBatch::try_from_iter([("k", keys)]).unwrap();
+        let all = split(std::slice::from_ref(&batch), 0).await;
+        let metrics = SpillMetrics::new(&ExecutionPlanMetricsSet::new(), 0);
+        let mut partitioner = Partitioner::new(&TaskContext::default(), batch.schema(), 4, 0, metrics).unwrap();
+        let left = partitioner.push_except(&batch, batch.columns(), &[2]).unwrap();
+        assert_eq!(filter_record_batch(&batch, &left).unwrap(), all[2][0]);
+        let spilled: Vec<usize> = partitioner.finish().unwrap().iter().map(Spilled::rows).collect();
+        assert_eq!(spilled, [all[0][0].num_rows(), all[1][0].num_rows(), 0, all[3][0].num_rows()]);
     }
 }
