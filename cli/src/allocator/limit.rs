@@ -22,6 +22,8 @@ const PURGE_DELAY: c_int = 15;
 const PURGE_DELAY_MS: c_long = 5000;
 /// The delay of a process whose resident memory is watched.
 const WATCHED_DELAY_MS: c_long = 30_000;
+/// The delay where memory is tight: long enough for the buffers of a stream to be used again.
+const TIGHT_DELAY_MS: c_long = 1000;
 /// Below this `--memory`, shared and huge pages would soon outweigh the used ones.
 pub(super) const SMALL_MEMORY: u64 = 512 << 20;
 /// Resident memory may exceed the limit by this much before a purge. The program's code is part of it.
@@ -38,6 +40,54 @@ const DECAY_SHARE: usize = 64;
 static LIMIT: Mutex<Option<u64>> = Mutex::new(None);
 static UNCHECKED_BYTES: AtomicUsize = AtomicUsize::new(0);
 static IS_TIGHT: AtomicBool = AtomicBool::new(false);
+static IS_FULL: AtomicBool = AtomicBool::new(false);
+
+/// How close to its limit a process is after a purge.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Pressure {
+    Low,
+    /// Buffers get pages of their own, none of them huge.
+    Tight,
+    /// Freed pages also return to the system at once.
+    Full,
+}
+
+impl Pressure {
+    fn current() -> Self {
+        match (is_tight(), IS_FULL.load(Relaxed)) {
+            (_, true) => Self::Full,
+            (true, false) => Self::Tight,
+            (false, false) => Self::Low,
+        }
+    }
+
+    /// Each level ends below where it begins, so that it does not switch back and forth.
+    fn next(self, resident: u64, limit: u64) -> Self {
+        let full = if self == Self::Full { limit / 16 * 15 } else { limit };
+        let tight = if self == Self::Low { limit / 8 * 7 } else { limit / 4 * 3 };
+        if resident > full {
+            Self::Full
+        } else if resident > tight {
+            Self::Tight
+        } else {
+            Self::Low
+        }
+    }
+
+    fn apply(self) {
+        let delay = match self {
+            Self::Low => WATCHED_DELAY_MS,
+            Self::Tight => TIGHT_DELAY_MS,
+            Self::Full => 0,
+        };
+        mi_option_set_default(PURGE_DELAY, delay);
+        IS_TIGHT.store(self != Self::Low, Relaxed);
+        IS_FULL.store(self == Self::Full, Relaxed);
+        // One used byte keeps a huge page resident. A kernel that refuses has none.
+        #[cfg(target_os = "linux")]
+        let _ = nix::sys::prctl::set_thp_disable(self != Self::Low);
+    }
+}
 
 // SAFETY: the signatures are those of mimalloc.h, and the functions check the option's number.
 unsafe extern "C" {
@@ -60,7 +110,7 @@ pub(crate) fn configure() {
 pub(crate) fn fit(memory: u64) {
     POOL.set_capacity((memory / 32).clamp(16 << 20, 256 << 20) as usize);
     if memory < SMALL_MEMORY {
-        return set_tight(true);
+        return Pressure::Full.apply();
     }
     let (Some(_), Ok(mut limit)) = (resident_bytes(), LIMIT.lock()) else { return };
     *limit = Some(memory);
@@ -96,7 +146,7 @@ pub(super) fn free_without_purge(block: Vec<u8>) {
     }
 }
 
-/// Whether a buffer that the pool does not keep must return to the system at once.
+/// Whether the pages of a buffer that the pool does not keep must be able to return to the system.
 #[inline]
 pub(super) fn is_tight() -> bool {
     IS_TIGHT.load(Relaxed)
@@ -108,7 +158,7 @@ pub(super) fn make_room(bytes: usize) {
     if bytes < SMALLEST {
         return;
     }
-    // Where memory is tight, the pages would go to the system instead.
+    // Where memory is tight, the pages would soon go to the system instead.
     if !is_tight() {
         POOL.give_way(bytes);
     }
@@ -124,33 +174,25 @@ fn check(wanted: u64) -> Option<u64> {
     // The lock also keeps the allocations of a check from starting another.
     let guard = LIMIT.try_lock().ok()?;
     let limit = (*guard)?;
-    let (was_tight, resident) = (is_tight(), || resident_bytes().unwrap_or(0));
-    if !was_tight {
-        let bytes = resident();
-        if bytes.saturating_add(wanted) <= limit.saturating_add(SLACK) {
-            return Some(bytes);
+    let (pressure, mut resident) = (Pressure::current(), resident_bytes().unwrap_or(0));
+    if pressure != Pressure::Full {
+        if resident.saturating_add(wanted) > limit.saturating_add(SLACK) {
+            // This must come first: with no delay, mimalloc forgets the pages that wait for a purge.
+            POOL.clear();
+            mi_collect(true);
+            resident = resident_bytes().unwrap_or(0);
+        } else if pressure == Pressure::Low {
+            return Some(resident);
+        } else {
+            // Freed pages are part of it, so it cannot show that memory is full.
+            resident = resident.min(limit / 8 * 7);
         }
-        // This must come first: with no delay, mimalloc forgets the pages that wait for a purge.
-        POOL.clear();
-        mi_collect(true);
     }
-    if must_be_tight(was_tight, resident(), limit) != was_tight {
-        set_tight(!was_tight);
+    let next = pressure.next(resident, limit);
+    if next != pressure {
+        next.apply();
     }
     None
-}
-
-/// By what is resident after a purge. The two thresholds keep it from switching back and forth.
-fn must_be_tight(was_tight: bool, resident: u64, limit: u64) -> bool {
-    resident > limit / 8 * if was_tight { 6 } else { 7 }
-}
-
-fn set_tight(tight: bool) {
-    mi_option_set_default(PURGE_DELAY, if tight { 0 } else { WATCHED_DELAY_MS });
-    IS_TIGHT.store(tight, Relaxed);
-    // One used byte keeps a huge page resident. A kernel that refuses has none.
-    #[cfg(target_os = "linux")]
-    let _ = nix::sys::prctl::set_thp_disable(tight);
 }
 
 pub(super) fn purge_delay() -> c_long {
@@ -162,9 +204,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_is_tight_from_seven_eighths_down_to_three_quarters() {
-        let states = [(false, 690), (false, 710), (true, 610), (true, 590)];
-        assert_eq!(states.map(|(was, resident)| must_be_tight(was, resident, 800)), [false, true, true, false]);
+    fn memory_is_tight_from_seven_eighths_and_full_from_the_limit() {
+        use Pressure::{Full, Low, Tight};
+        for (before, resident, after) in [
+            (Low, 690, Low),
+            (Low, 710, Tight),
+            (Low, 810, Full),
+            (Tight, 590, Low),
+            (Tight, 610, Tight),
+            (Tight, 790, Tight),
+            (Tight, 810, Full),
+            (Full, 590, Low),
+            (Full, 740, Tight),
+            (Full, 760, Full),
+        ] {
+            assert_eq!(before.next(resident, 800), after, "{before:?} at {resident}");
+        }
         assert_eq!(resident_bytes().is_some_and(|bytes| bytes > 1 << 20), cfg!(target_os = "linux"));
     }
 }
