@@ -5,7 +5,10 @@ use ancho_core::{
     error::{Condition, Error},
     tree::Tree,
 };
-use ancho_semantics::workarounds::correlated::{has_subquery, outer_references, subquery_of};
+use ancho_semantics::{
+    functions::ordered::{MODE_DESCENDING, QUANTILE_DESCENDING},
+    workarounds::correlated::{has_subquery, outer_references, subquery_of},
+};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
@@ -144,8 +147,31 @@ impl Binder<'_> {
         }
         let alias = self.called_as(name, function.name(), &values);
         let bound = AggregateFunction::new_udf(Arc::clone(function), values, is_distinct, filter, keys, nulls);
-        let bound = self.of_intervals(bound, scope)?;
+        let bound = match self.descending(&bound, order) {
+            Some(descending) => descending,
+            None => self.of_intervals(bound, scope)?,
+        };
         Ok(alias(self.in_its_query(starred(bound), scope)?))
+    }
+
+    /// `quantile_disc` and `mode` ignore the order of their rows, so `DESC` among their arguments means another function.
+    ///
+    /// As in DuckDB, only the direction of a quantile's single key counts.
+    fn descending(&self, call: &AggregateFunction, order: &[ast::OrderByExpr]) -> Option<Expr> {
+        let is_descending = |key: &ast::OrderByExpr| key.options.asc == Some(false);
+        let name = match (call.func.name(), order, call.params.order_by.first()) {
+            ("quantile_disc", [only], _) if is_descending(only) => QUANTILE_DESCENDING,
+            ("mode", _, Some(key)) if !key.asc && call.params.args.first() == Some(&key.expr) => MODE_DESCENDING,
+            _ => return None,
+        };
+        let mut other = call.clone();
+        other.func = Arc::clone(self.session.aggregate_functions().get(name)?);
+        other.params.order_by.clear();
+        let other = Expr::AggregateFunction(other);
+        Some(match self.naming.is_on {
+            true => other.alias(Expr::AggregateFunction(call.clone()).schema_name().to_string()),
+            false => other,
+        })
     }
 
     fn sort_keys<'k>(
