@@ -175,12 +175,26 @@ fn of_query(query: &Query) -> Result<()> {
     Ok(())
 }
 
+fn has_clauses(query: &Query) -> bool {
+    let Query { with, order_by, limit_clause, fetch, pipe_operators, .. } = query;
+    with.is_some() || order_by.is_some() || limit_clause.is_some() || fetch.is_some() || !pipe_operators.is_empty()
+}
+
 /// Whether it is a set operation with clauses of its own.
 pub(super) fn is_set_with_clauses(query: &Query) -> bool {
-    let Query { with, body, order_by, limit_clause, fetch, pipe_operators, .. } = query;
-    let has_clauses =
-        with.is_some() || order_by.is_some() || limit_clause.is_some() || fetch.is_some() || !pipe_operators.is_empty();
-    has_clauses && matches!(body.as_ref(), SetExpr::SetOperation { .. })
+    has_clauses(query) && matches!(query.body.as_ref(), SetExpr::SetOperation { .. })
+}
+
+/// The query inside of parentheses that add nothing. An inner `WITH` stays inside, since it may hide a name.
+pub(crate) fn without_parentheses(mut query: &Query) -> &Query {
+    while let SetExpr::Query(inner) = query.body.as_ref()
+        && !has_clauses(query)
+        && inner.with.is_none()
+        && inner.settings.is_none()
+    {
+        query = inner.as_ref();
+    }
+    query
 }
 
 /// Of a recursive query the binder reads the operands only.
@@ -190,7 +204,8 @@ fn of_recursive(cte: &Cte) -> Result<()> {
         [only] if only.as_ident().is_some_and(|table| folded(table) == name) => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     };
-    let is_recursive = is_set_with_clauses(&cte.query) && walk_relations(&cte.query.body, is_itself).is_break();
+    let query = without_parentheses(&cte.query);
+    let is_recursive = is_set_with_clauses(query) && walk_relations(&query.body, is_itself).is_break();
     refuse(&[(is_recursive, "WITH, ORDER BY, LIMIT or OFFSET on the UNION of a recursive query")])
 }
 

@@ -29,6 +29,7 @@ use super::{
     search::Added,
     types::SqlType,
 };
+use crate::ast::clauses::without_parentheses;
 
 impl Binder<'_> {
     /// Adds the queries to those in scope, where they hide outer ones of the same name.
@@ -40,7 +41,7 @@ impl Binder<'_> {
                 let message = format!("WITH query name {name:?} specified more than once");
                 return invalid(Condition::DuplicateAlias, message).at(|| cte.alias.name.span);
             }
-            let rows = match cte.query.body.as_ref() {
+            let rows = match without_parentheses(&cte.query).body.as_ref() {
                 SetExpr::SetOperation { left, op: SetOperator::Union, set_quantifier, right }
                     if with.recursive && reads(right, &name) =>
                 {
