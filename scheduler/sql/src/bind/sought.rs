@@ -8,9 +8,9 @@ use ancho_core::{
     error::{self, Condition, Error, ErrorKind},
     tree::Tree,
 };
-use ancho_semantics::{dialect::time::widening::widen, exact::unify_numbers};
+use ancho_semantics::{dialect::time::widening::widen, exact::unify_numbers, functions::ordered::QUANTILE_DESCENDING};
 use arrow::{
-    array::{RecordBatch, RecordBatchOptions},
+    array::{RecordBatch, RecordBatchOptions, new_null_array},
     datatypes::{DataType, FieldRef, Schema},
 };
 use datafusion::{
@@ -18,7 +18,7 @@ use datafusion::{
     execution::SessionState,
     logical_expr::{
         Cast, EmptyRelation, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, TryCast, Volatility, WindowFrame,
-        WindowFrameBound,
+        WindowFrameBound, WindowFunctionDefinition,
         expr::ScalarFunction,
         lit,
         sqlparser::{
@@ -26,6 +26,8 @@ use datafusion::{
             tokenizer::Span,
         },
     },
+    physical_expr::aggregate::AggregateExprBuilder,
+    physical_plan::windows::create_udwf_window_expr,
     physical_planner::is_window_frame_bound_valid,
 };
 
@@ -43,6 +45,9 @@ use crate::{
 
 /// Most parts of a query that are tried.
 const MAX_TRIALS: usize = 1000;
+/// The aggregates that check an argument when their state is made.
+const CHECK_CONSTANTS: [&str; 4] =
+    ["approx_percentile_cont", "approx_percentile_cont_with_weight", "percentile_cont", "string_agg"];
 
 /// The error to locate, as an extension of a session. Binding then fails with it at its position.
 #[derive(Debug, Clone)]
@@ -217,6 +222,37 @@ impl Binder<'_> {
         Ok(())
     }
 
+    /// Makes the physical form of a window function or an aggregate, which checks its constant arguments.
+    fn try_over_rows(&self, call: &Expr, schema: &DFSchema) -> error::Result<()> {
+        let (function, values) = match call {
+            Expr::AggregateFunction(own) => {
+                (WindowFunctionDefinition::AggregateUDF(Arc::clone(&own.func)), &own.params.args)
+            }
+            Expr::WindowFunction(own) => (own.fun.clone(), &own.params.args),
+            _ => return Ok(()),
+        };
+        let mut arguments = Vec::new();
+        for value in values {
+            arguments.push(self.session.create_physical_expr(value.clone(), schema)?);
+        }
+        let is_discrete = matches!(function.name(), "quantile_disc" | QUANTILE_DESCENDING);
+        match function {
+            WindowFunctionDefinition::WindowUDF(own) => {
+                create_udwf_window_expr(&own, &arguments, schema.as_arrow(), "value".to_owned(), false)?;
+            }
+            WindowFunctionDefinition::AggregateUDF(own) if is_discrete || CHECK_CONSTANTS.contains(&own.name()) => {
+                let builder = AggregateExprBuilder::new(own, arguments).schema(Arc::clone(schema.inner()));
+                let mut state = builder.alias("value").build()?.create_accumulator()?;
+                // It checks its fraction with each row.
+                if is_discrete && let [value, Expr::Literal(fraction, _)] = values.as_slice() {
+                    state.update_batch(&[new_null_array(&value.get_type(schema)?, 1), fraction.to_array()?])?;
+                }
+            }
+            WindowFunctionDefinition::AggregateUDF(_) => {}
+        }
+        Ok(())
+    }
+
     fn try_plan(&self, plan: LogicalPlan) -> error::Result<LogicalPlan> {
         let typed = unify_numbers(widen(parameters::points_in_time(plan)?)?)?;
         let values = self.sought.as_ref().and_then(|sought| sought.parameters.as_ref());
@@ -226,7 +262,7 @@ impl Binder<'_> {
     fn try_value(&self, value: Expr, schema: &DFSchema) -> error::Result<()> {
         let rows =
             LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: true, schema: Arc::new(schema.clone()) });
-        self.try_plan(project(rows, vec![value.clone().alias("value")])?)?;
+        let plan = self.try_plan(project(rows, vec![value.clone().alias("value")])?)?;
         let mut failure = None;
         value.apply(|part| {
             if let Expr::ScalarFunction(call) = part
@@ -249,6 +285,17 @@ impl Binder<'_> {
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
+        for coerced in plan.expressions() {
+            coerced.apply(|part| {
+                if let Err(own) = self.try_over_rows(part, schema)
+                    && self.sought.as_ref().is_some_and(|sought| sought.is(&own))
+                {
+                    failure = Some(own);
+                    return Ok(TreeNodeRecursion::Stop);
+                }
+                Ok(TreeNodeRecursion::Continue)
+            })?;
+        }
         failure.map_or(Ok(()), Err)
     }
 }

@@ -117,6 +117,10 @@ fn errors_after_binding_are_located() {
                 ("id IN (now(), now())", 1, "42883"),
                 ("id BETWEEN now() AND now()", 1, "42883"),
                 ("1, (id > 1)::date", 5, "42846"),
+                ("1 + ntile(0) OVER ()", 5, ""),
+                ("1, nth_value(id, id) OVER ()", 4, ""),
+                ("1, quantile_cont(id, 2) OVER ()", 4, ""),
+                ("1, quantile_disc(id, 2) OVER ()", 4, ""),
                 ("try('a'::int), 'a'::text, 1 + 'a'::int", 31, ""),
             ] {
                 let mut database = database(dialect).await;
