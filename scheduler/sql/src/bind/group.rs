@@ -10,8 +10,11 @@ use datafusion::{
     common::{Column, DFSchema, tree_node::TreeNodeRecursion},
     functions_aggregate::expr_fn::{count, min},
     logical_expr::{
-        Aggregate, Expr, GroupingSet, LogicalPlan, lit,
-        sqlparser::ast::{self, GroupByExpr, Spanned},
+        Aggregate, Expr, ExprSchemable, GroupingSet, LogicalPlan, lit,
+        sqlparser::{
+            ast::{self, GroupByExpr, Spanned},
+            tokenizer::Span,
+        },
         utils::enumerate_grouping_sets,
     },
 };
@@ -405,7 +408,13 @@ impl Binder<'_> {
         let computed = Vec::from_iter(written.into_iter().zip(results));
         selected.exprs().into_iter().try_for_each(|expr| rebase(expr, &computed))?;
         calls.extend(of_subqueries);
-        Ok(LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(plan), grouping.listed, calls)?))
+        let schema = Arc::clone(plan.schema());
+        // Only here are the types of all arguments checked.
+        Aggregate::try_new(Arc::new(plan), grouping.listed, calls).map(LogicalPlan::Aggregate).at(|| {
+            let mistyped = computed.iter().find(|(value, _)| value.get_type(&*schema).is_err()).map(|own| &own.1);
+            let reader = selected.values().find(|(value, _)| has(value, |part| Some(part) == mistyped));
+            reader.map_or(Span::empty(), |(_, span)| span)
+        })
     }
 }
 
