@@ -56,11 +56,7 @@ fn expand_select(select: &mut Select) {
         [GroupByWithModifier::Cube] => Expr::Cube,
         _ => return,
     };
-    let element = |key: Expr| match key {
-        Expr::Tuple(list) => list,
-        other => vec![other],
-    };
-    *keys = vec![sets(mem::take(keys).into_iter().map(element).collect())];
+    *keys = vec![sets(mem::take(keys).into_iter().map(|key| vec![key]).collect())];
 }
 
 fn is_empty(key: &Expr) -> bool {

@@ -8,7 +8,7 @@ use datafusion::logical_expr::{
     Expr as Bound,
     sqlparser::ast::{
         AccessExpr, ArrayElemTypeDef, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgumentClause,
-        FunctionArguments, GroupByExpr, Interval, Query, Select, Subscript, TableFactor, TypedString, Visitor,
+        FunctionArguments, Interval, Query, Select, Subscript, TableFactor, TypedString, Visitor,
     },
 };
 
@@ -208,12 +208,6 @@ impl Visitor for SinceV4 {
     }
 
     fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<String> {
-        if let GroupByExpr::Expressions(keys, modifiers) = &select.group_by
-            && !modifiers.is_empty()
-            && keys.iter().any(|key| matches!(key, Expr::Tuple(list) if !list.is_empty()))
-        {
-            return found(Some("a list of keys before WITH ROLLUP or WITH CUBE"));
-        }
         found(select.top.as_ref().filter(|top| top.with_ties).map(|_| "WITH TIES"))
     }
 
