@@ -48,10 +48,10 @@ fn is_about_stored_string(error: &Error, sql: &str) -> bool {
     is_unreadable && !significant(sql).any(|token| token.kind == Kind::Quoted && !token.text.starts_with('"'))
 }
 
-/// Adds a position to a missing table, a taken name, or a repeated column or a parameter in a definition's query.
+/// Adds a position to a missing object, a taken name, or a repeated column or a parameter in a definition's query.
 /// A table is found in the text, so one that authorization hides reads exactly alike.
 pub(super) fn with_position(error: Error, sql: &str) -> Error {
-    use Verb::{Copy, Delete, Insert, Merge, Select, Table, Update, Values, With};
+    use Verb::{Alter, Copy, Delete, Insert, Merge, Select, Table, Update, Values, With};
     let verb = Verb::of(sql);
     let creates = verb.keywords().starts_with("CREATE");
     let reads = creates || matches!(verb, Select | With | Values | Table | Insert | Update | Delete | Merge | Copy);
@@ -59,10 +59,22 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
         Some(Culprit::Name(table)) if reads && error.kind == ErrorKind::NotFound => {
             name_after(sql, table, &["from", "join", "into", "update", "using", "references", "copy"])
         }
+        Some(Culprit::Name(table)) if verb == Alter && error.kind == ErrorKind::NotFound => {
+            name_after(sql, table, &["table", "references"])
+        }
+        None if verb == Alter && error.kind == ErrorKind::NotFound => {
+            missing_name(&error, "constraint ").and_then(|name| name_after(sql, name, &["constraint"]))
+        }
+        None if creates && error.kind == ErrorKind::NotFound => {
+            missing_name(&error, "schema ").and_then(|name| qualifier(sql, name))
+        }
         // What `COPY` finds taken is a file.
         None if error.kind == ErrorKind::AlreadyExists && verb != Copy => {
             let before = ["table", "view", "index", "constraint", "function", "to", "as"];
-            error.taken_name().and_then(|name| name_after(sql, name, &before))
+            // Of two constraints with one name, the second is at fault.
+            error
+                .taken_name()
+                .and_then(|name| nth_after(sql, name, &["constraint"], 1).or_else(|| name_after(sql, name, &before)))
         }
         None if creates
             && matches!(error.condition, Some(Condition::DuplicateColumn | Condition::UnboundParameter)) =>
@@ -75,22 +87,42 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
     at_offset(error, sql, at)
 }
 
+/// The name of the schema or the constraint that does not exist, if `object` is what the error is about.
+fn missing_name<'a>(error: &'a Error, object: &str) -> Option<&'a str> {
+    let subject = error.message.strip_prefix(object)?.strip_suffix(" does not exist")?;
+    Some(subject.split_once(" of table ").map_or(subject, |(name, _)| name))
+}
+
+/// Where a name first stands before a dot.
+fn qualifier(sql: &str, name: &str) -> Option<usize> {
+    significant(sql)
+        .zip(significant(sql).skip(1))
+        .find(|(token, next)| next.is(".") && position_of(token.text, Culprit::Name(name)).is_some())
+        .map(|(token, _)| token.start)
+}
+
 /// Where a name is written, if only once; or else where it first follows one of these tokens.
 fn name_after(sql: &str, name: &str, before: &[&str]) -> Option<usize> {
-    position_of(sql, Culprit::Name(name)).or_else(|| {
-        let mut tokens = significant(sql).peekable();
-        loop {
-            tokens.find(|token| before.iter().any(|word| token.is(word)))?;
-            let first = tokens.next()?;
-            let mut last = first;
-            while tokens.next_if(|token| token.is(".")).is_some() {
-                last = tokens.next()?;
-            }
-            if position_of(&sql[first.start..last.start + last.text.len()], Culprit::Name(name)).is_some() {
+    position_of(sql, Culprit::Name(name)).or_else(|| nth_after(sql, name, before, 0))
+}
+
+/// Where a name follows one of these tokens, after it has done so `skipped` times.
+fn nth_after(sql: &str, name: &str, before: &[&str], mut skipped: usize) -> Option<usize> {
+    let mut tokens = significant(sql).peekable();
+    loop {
+        tokens.find(|token| before.iter().any(|word| token.is(word)))?;
+        let first = tokens.next()?;
+        let mut last = first;
+        while tokens.next_if(|token| token.is(".")).is_some() {
+            last = tokens.next()?;
+        }
+        if position_of(&sql[first.start..last.start + last.text.len()], Culprit::Name(name)).is_some() {
+            if skipped == 0 {
                 return Some(first.start);
             }
+            skipped -= 1;
         }
-    })
+    }
 }
 
 #[cfg(test)]

@@ -89,7 +89,9 @@ pub(super) async fn logical(
             match change.plan(&table)? {
                 Planned::Clear => return Ok(None),
                 Planned::Changes(form, query) => {
-                    let plan = with_typed_parameters(attempt.logical(of_query(query)?, parameters).await?, &table)?;
+                    let plan = attempt.logical(of_query(query)?, parameters).await;
+                    let plan = plan.map_err(|error| change.restated(error, attempt.session()))?;
+                    let plan = with_typed_parameters(plan, &table)?;
                     let mut changes = result_types::resolve(plan, attempt.session())?;
                     if let Some(narrow) = change.narrow(attempt, state, &table)? {
                         changes = narrow.project(&table, changes, true)?;

@@ -191,7 +191,8 @@ impl StatementContext {
                     Ok(writer.clear(&state, &table, caller).await?)
                 }
                 dml::Planned::Changes(form, query) => {
-                    let plan = caller.unless_gone(attempt.logical(of_query(query)?, parameters).boxed()).await?;
+                    let plan = caller.unless_gone(attempt.logical(of_query(query)?, parameters).boxed()).await;
+                    let plan = plan.map_err(|error| change.restated(error, attempt.session()))?;
                     let rows = result_types::resolve(plan, attempt.session())?;
                     if let Some(narrow) = change.narrow(&attempt, &state, &table)?.filter(|_| self.held.is_none()) {
                         let lost = has_lost.load(Ordering::Relaxed);

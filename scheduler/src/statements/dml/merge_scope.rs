@@ -15,17 +15,21 @@ use datafusion::logical_expr::sqlparser::ast::{
 
 use crate::statements::constraints::defaults;
 
-/// The statement with the visible table before the columns of these clauses.
-pub(super) fn resolved(merge: &Merge, target: &Ident, table: &Table) -> Merge {
-    let source = match &merge.source {
+/// What the statement calls its source or its target.
+pub(super) fn name_of(relation: &TableFactor) -> Option<&Ident> {
+    match relation {
         TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
             Some(&alias.name)
         }
         TableFactor::Table { name, .. } => name.0.last().and_then(|part| part.as_ident()),
         _ => None,
-    };
+    }
+}
+
+/// The statement with the visible table before the columns of these clauses.
+pub(super) fn resolved(merge: &Merge, target: &Ident, table: &Table) -> Merge {
     let mut resolved = merge.clone();
-    let Some(source) = source else { return resolved };
+    let Some(source) = name_of(&merge.source) else { return resolved };
     for clause in &mut resolved.clauses {
         let (visible, hidden) = match clause.clause_kind {
             MergeClauseKind::Matched => continue,

@@ -8,6 +8,7 @@ pub mod insert;
 mod merge;
 mod merge_keys;
 mod merge_scope;
+mod mistakes;
 mod narrow;
 mod returning;
 pub(crate) mod run;

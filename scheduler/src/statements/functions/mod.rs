@@ -187,7 +187,9 @@ async fn creation(
         return Err(Error::already_exists(text).refined(Refinement::DuplicateFunction));
     }
     let change = FunctionChange::Create { function: Box::new(function.clone()), or_replace };
-    let after = applied(state, &change)?;
+    let after = applied(state, &change).map_err(|error| {
+        if error.has_condition(Refinement::BadFunction) { error.at(places.repeated) } else { error }
+    })?;
     // The body must need no search path, and no form of the binder may take the bare name.
     for (query, path) in [(&qualified, NO_SCHEMA), (&bare, schema.as_str())] {
         if let Err(error) = planned(engine, &after, &function, query, path).await {
@@ -234,7 +236,15 @@ fn planned<'a>(
         if returns_rows(&plan) {
             return Err(Error::unsupported("a function that returns rows is not supported in a function's body"));
         }
-        Ok(attempt.announced(&plan)?.fields().iter().map(|field| PgType::of(field).oid()).collect())
+        let columns = attempt.announced(&plan)?;
+        // Only the physical plan of a call shows an impossible cast. Its other errors may be due to the NULL arguments.
+        if path != NO_SCHEMA
+            && let Some(failure) = attempt.physical(plan).boxed().await.err()
+            && failure.error.has_condition(Condition::NoCast)
+        {
+            return Err(failure.error);
+        }
+        Ok(columns.fields().iter().map(|field| PgType::of(field).oid()).collect())
     })
 }
 

@@ -1,4 +1,6 @@
 //! Reads `CREATE FUNCTION` and `DROP FUNCTION`.
+use std::collections::HashSet;
+
 use ancho_common::{
     dialect::{SqlDialect, folded},
     error::{Condition, Culprit, Error, Result},
@@ -92,7 +94,15 @@ fn create(
     let mut name = parser.parse_object_name(false).map_err(unreadable)?;
     names.created(&mut name, false)?;
     let listed = parameters(parser).map_err(|error| error.at(parser.get_current_token().span))?;
-    let (parameters, mut types): (Vec<_>, Vec<_>) = listed.into_iter().unzip();
+    let (mut parameters, mut types, mut seen, mut repeated) = (Vec::new(), Vec::new(), HashSet::new(), None::<Span>);
+    for (parameter, name_span, type_span) in listed {
+        if parameter.name.clone().is_some_and(|own| !seen.insert(own)) {
+            repeated = repeated.or(Some(name_span));
+        }
+        parameters.push(parameter);
+        types.push(type_span);
+    }
+    let repeated = repeated.unwrap_or(Span::empty());
     let Options { returns, language, volatility, is_strict, body } =
         options(parser, text).map_err(|error| error.at(parser.get_current_token().span))?;
     let (sql, start, length) = match (body, returned) {
@@ -117,7 +127,7 @@ fn create(
     Ok(FunctionStatement::Create {
         function,
         or_replace,
-        places: Box::new(Places { statement: text.clone(), types, start, length }),
+        places: Box::new(Places { statement: text.clone(), types, repeated, start, length }),
     })
 }
 
@@ -183,7 +193,7 @@ fn options(parser: &mut Parser<'_>, sql: &str) -> Result<Options> {
     }
 }
 
-fn parameters(parser: &mut Parser<'_>) -> Result<Vec<(Parameter, Span)>> {
+fn parameters(parser: &mut Parser<'_>) -> Result<Vec<(Parameter, Span, Span)>> {
     parser.expect_token(&Token::LParen).map_err(unreadable)?;
     let mut all = Vec::new();
     while !parser.consume_token(&Token::RParen) {
@@ -195,9 +205,10 @@ fn parameters(parser: &mut Parser<'_>) -> Result<Vec<(Parameter, Span)>> {
     Ok(all)
 }
 
-/// `[IN] [name] [IN] type`, and where the type begins.
-fn parameter(parser: &mut Parser<'_>) -> Result<(Parameter, Span)> {
+/// `[IN] [name] [IN] type`, and where the name and the type begin.
+fn parameter(parser: &mut Parser<'_>) -> Result<(Parameter, Span, Span)> {
     let mut name = None;
+    let mut name_span = Span::empty();
     loop {
         takes(parser, "IN");
         if let Some(mode) = ["OUT", "INOUT", "VARIADIC"].into_iter().find(|mode| takes(parser, mode)) {
@@ -216,9 +227,14 @@ fn parameter(parser: &mut Parser<'_>) -> Result<(Parameter, Span)> {
             }
         });
         match last_type.map_err(unreadable)? {
-            Some(Some(data_type)) => return Ok((Parameter { name, data_type: function_type(data_type)? }, span)),
+            Some(Some(data_type)) => {
+                return Ok((Parameter { name, data_type: function_type(data_type)? }, name_span, span));
+            }
             Some(None) => return Err(unsupported("a default for a parameter")),
-            None if name.is_none() => name = Some(folded(&parser.parse_identifier().map_err(unreadable)?)),
+            None if name.is_none() => {
+                name = Some(folded(&parser.parse_identifier().map_err(unreadable)?));
+                name_span = span;
+            }
             None => return Err(syntax("write each parameter as [name] type")),
         }
     }
@@ -247,7 +263,7 @@ fn drop_functions(parser: &mut Parser<'_>, scope: &Scope) -> Result<FunctionStat
     while targets.is_empty() || parser.consume_token(&Token::Comma) {
         let name = FunctionName::of(&parser.parse_object_name(false).map_err(unreadable)?, scope)?;
         let listed = (parser.peek_token().token == Token::LParen).then(|| parameters(parser)).transpose()?;
-        let types = listed.map(|all| all.into_iter().map(|(parameter, _)| parameter.data_type.sql).collect());
+        let types = listed.map(|all| all.into_iter().map(|(parameter, ..)| parameter.data_type.sql).collect());
         targets.push(Target { name, types });
     }
     let cascade = !takes(parser, "RESTRICT") && takes(parser, "CASCADE");

@@ -12,6 +12,8 @@ pub struct Places {
     pub(super) statement: Text,
     /// Those of the parameters, and then that of the result.
     pub(super) types: Vec<Span>,
+    /// The first name of a parameter that an earlier one has; empty if there is none.
+    pub(super) repeated: Span,
     /// The byte offset of the body, after its opening quote if it has one.
     pub(super) start: usize,
     /// The bytes of the body without its quoting. The stored text ends with them.
