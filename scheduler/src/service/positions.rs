@@ -1,6 +1,7 @@
 //! Positions of the errors that do not come from the binder alone.
 use ancho_common::{
-    error::{Condition, Culprit, Error, ErrorKind, Result},
+    dialect::SqlDialect,
+    error::{Condition, Culprit, Error, ErrorKind, Refinement, Result},
     sql_text::{Kind, Text, Verb, position_of, significant, skip_comments},
 };
 use ancho_frontend::positions::{at_offset, moved};
@@ -62,12 +63,10 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
         Some(Culprit::Name(table)) if verb == Alter && error.kind == ErrorKind::NotFound => {
             name_after(sql, table, &["table", "references"])
         }
-        None if verb == Alter && error.kind == ErrorKind::NotFound => {
-            missing_name(&error, "constraint ").and_then(|name| name_after(sql, name, &["constraint"]))
+        None if verb == Alter && is_missing(&error, Refinement::UnknownObject) => {
+            significant(sql).skip_while(|token| !token.is("constraint")).nth(1).map(|name| name.start)
         }
-        None if creates && error.kind == ErrorKind::NotFound => {
-            missing_name(&error, "schema ").and_then(|name| qualifier(sql, name))
-        }
+        None if creates && is_missing(&error, Refinement::UnknownSchema) => qualified_new_name(sql),
         // What `COPY` finds taken is a file.
         None if error.kind == ErrorKind::AlreadyExists && verb != Copy => {
             let before = ["table", "view", "index", "constraint", "function", "to", "as"];
@@ -87,17 +86,17 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
     at_offset(error, sql, at)
 }
 
-/// The name of the schema or the constraint that does not exist, if `object` is what the error is about.
-fn missing_name<'a>(error: &'a Error, object: &str) -> Option<&'a str> {
-    let subject = error.message.strip_prefix(object)?.strip_suffix(" does not exist")?;
-    Some(subject.split_once(" of table ").map_or(subject, |(name, _)| name))
+/// Only PostgreSQL's dialect has a SQLSTATE for each kind of missing object.
+fn is_missing(error: &Error, object: Refinement) -> bool {
+    error.kind == ErrorKind::NotFound && SqlDialect::PostgreSql.reported(error.clone()).has_condition(object)
 }
 
-/// Where a name first stands before a dot.
-fn qualifier(sql: &str, name: &str) -> Option<usize> {
+/// Where the name that a definition gives begins, if it has a schema.
+fn qualified_new_name(sql: &str) -> Option<usize> {
     significant(sql)
         .zip(significant(sql).skip(1))
-        .find(|(token, next)| next.is(".") && position_of(token.text, Culprit::Name(name)).is_some())
+        .take_while(|(token, _)| !token.is("(") && !token.is("as"))
+        .find(|(_, next)| next.is("."))
         .map(|(token, _)| token.start)
 }
 
