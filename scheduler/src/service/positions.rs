@@ -1,6 +1,7 @@
 //! Positions of the errors that do not come from the binder alone.
 use ancho_common::{
-    error::{Condition, Culprit, Error, ErrorKind, Result},
+    dialect::SqlDialect,
+    error::{Condition, Culprit, Error, ErrorKind, Refinement, Result},
     sql_text::{Kind, Text, Verb, position_of, significant, skip_comments},
 };
 use ancho_frontend::positions::{at_offset, moved};
@@ -48,10 +49,10 @@ fn is_about_stored_string(error: &Error, sql: &str) -> bool {
     is_unreadable && !significant(sql).any(|token| token.kind == Kind::Quoted && !token.text.starts_with('"'))
 }
 
-/// Adds a position to a missing table, a taken name, or a repeated column or a parameter in a definition's query.
+/// Adds a position to a missing object, a taken name, or a repeated column or a parameter in a definition's query.
 /// A table is found in the text, so one that authorization hides reads exactly alike.
 pub(super) fn with_position(error: Error, sql: &str) -> Error {
-    use Verb::{Copy, Delete, Insert, Merge, Select, Table, Update, Values, With};
+    use Verb::{Alter, Copy, Delete, Insert, Merge, Select, Table, Update, Values, With};
     let verb = Verb::of(sql);
     let creates = verb.keywords().starts_with("CREATE");
     let reads = creates || matches!(verb, Select | With | Values | Table | Insert | Update | Delete | Merge | Copy);
@@ -59,10 +60,20 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
         Some(Culprit::Name(table)) if reads && error.kind == ErrorKind::NotFound => {
             name_after(sql, table, &["from", "join", "into", "update", "using", "references", "copy"])
         }
+        Some(Culprit::Name(table)) if verb == Alter && error.kind == ErrorKind::NotFound => {
+            name_after(sql, table, &["table", "references"])
+        }
+        None if verb == Alter && is_missing(&error, Refinement::UnknownObject) => {
+            significant(sql).skip_while(|token| !token.is("constraint")).nth(1).map(|name| name.start)
+        }
+        None if creates && is_missing(&error, Refinement::UnknownSchema) => qualified_new_name(sql),
         // What `COPY` finds taken is a file.
         None if error.kind == ErrorKind::AlreadyExists && verb != Copy => {
             let before = ["table", "view", "index", "constraint", "function", "to", "as"];
-            error.taken_name().and_then(|name| name_after(sql, name, &before))
+            // Of two constraints with one name, the second is at fault.
+            error
+                .taken_name()
+                .and_then(|name| nth_after(sql, name, &["constraint"], 1).or_else(|| name_after(sql, name, &before)))
         }
         None if creates
             && matches!(error.condition, Some(Condition::DuplicateColumn | Condition::UnboundParameter)) =>
@@ -75,22 +86,42 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
     at_offset(error, sql, at)
 }
 
+/// Only PostgreSQL's dialect has a SQLSTATE for each kind of missing object.
+fn is_missing(error: &Error, object: Refinement) -> bool {
+    error.kind == ErrorKind::NotFound && SqlDialect::PostgreSql.reported(error.clone()).has_condition(object)
+}
+
+/// Where the name that a definition gives begins, if it has a schema.
+fn qualified_new_name(sql: &str) -> Option<usize> {
+    significant(sql)
+        .zip(significant(sql).skip(1))
+        .take_while(|(token, _)| !token.is("(") && !token.is("as"))
+        .find(|(_, next)| next.is("."))
+        .map(|(token, _)| token.start)
+}
+
 /// Where a name is written, if only once; or else where it first follows one of these tokens.
 fn name_after(sql: &str, name: &str, before: &[&str]) -> Option<usize> {
-    position_of(sql, Culprit::Name(name)).or_else(|| {
-        let mut tokens = significant(sql).peekable();
-        loop {
-            tokens.find(|token| before.iter().any(|word| token.is(word)))?;
-            let first = tokens.next()?;
-            let mut last = first;
-            while tokens.next_if(|token| token.is(".")).is_some() {
-                last = tokens.next()?;
-            }
-            if position_of(&sql[first.start..last.start + last.text.len()], Culprit::Name(name)).is_some() {
+    position_of(sql, Culprit::Name(name)).or_else(|| nth_after(sql, name, before, 0))
+}
+
+/// Where a name follows one of these tokens, after it has done so `skipped` times.
+fn nth_after(sql: &str, name: &str, before: &[&str], mut skipped: usize) -> Option<usize> {
+    let mut tokens = significant(sql).peekable();
+    loop {
+        tokens.find(|token| before.iter().any(|word| token.is(word)))?;
+        let first = tokens.next()?;
+        let mut last = first;
+        while tokens.next_if(|token| token.is(".")).is_some() {
+            last = tokens.next()?;
+        }
+        if position_of(&sql[first.start..last.start + last.text.len()], Culprit::Name(name)).is_some() {
+            if skipped == 0 {
                 return Some(first.start);
             }
+            skipped -= 1;
         }
-    })
+    }
 }
 
 #[cfg(test)]
