@@ -54,6 +54,10 @@ trait Operator: Debug + Send + Sync {
     }
 }
 
+/// The names of two nodes of `plan`, which builds on this module, so that operators cannot know their types.
+pub(crate) const SCAN_NODE: &str = "CayenneScanExec";
+pub(crate) const PACED_NODE: &str = "PacedExec";
+
 /// Tells a node that its consumer does not need small batches to stay responsive.
 pub type AllowWholeBatches = fn(&Arc<dyn ExecutionPlan>);
 

@@ -16,8 +16,7 @@ use datafusion::{
     },
 };
 
-use super::{AllowWholeBatches, Operator, Switches, implementation, operator_for};
-use crate::plan::pace::PacedExec;
+use super::{AllowWholeBatches, Operator, PACED_NODE, Switches, implementation, operator_for};
 
 #[derive(Debug)]
 pub(super) struct ReplacedExec {
@@ -52,7 +51,7 @@ fn share_strings(aggregate: &Arc<dyn ExecutionPlan>) {
     let mut next = aggregate.children().pop();
     while let Some(node) = next {
         next = match (node.as_ref() as &dyn Any).downcast_ref::<ReplacedExec>() {
-            _ if node.is::<PacedExec>() || node.is::<BarrierExec>() || node.is::<ProjectionExec>() => {
+            _ if node.name() == PACED_NODE || node.is::<BarrierExec>() || node.is::<ProjectionExec>() => {
                 node.children().pop()
             }
             replaced => replaced.and_then(|replaced| replaced.operator.share_strings()),

@@ -143,7 +143,7 @@ impl DisplayAs for PacedExec {
 
 impl ExecutionPlan for PacedExec {
     fn name(&self) -> &'static str {
-        "PacedExec"
+        crate::operators::PACED_NODE
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {

@@ -623,7 +623,7 @@ impl DisplayAs for CayenneScanExec {
 
 impl ExecutionPlan for CayenneScanExec {
     fn name(&self) -> &'static str {
-        "CayenneScanExec"
+        crate::operators::SCAN_NODE
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {

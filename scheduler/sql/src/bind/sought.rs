@@ -88,10 +88,7 @@ impl Sought {
 
     /// Whether a part fails alike. The statement's error may have a context before it.
     fn is(&self, own: &Error) -> bool {
-        self.error
-            .message
-            .strip_suffix(&own.message)
-            .is_some_and(|context| context.is_empty() || context.ends_with(": "))
+        self.error.is_caused_by(own)
     }
 }
 

@@ -20,7 +20,7 @@ use datafusion::{
 use futures::{TryStreamExt, stream::once};
 
 use super::{Operator, SHARED_SUMS};
-use crate::{operators::with_config, plan::scan::CayenneScanExec};
+use crate::operators::{SCAN_NODE, with_config};
 
 #[derive(Debug)]
 pub(super) struct RowCount {
@@ -54,7 +54,7 @@ fn counts_rows(function: &AggregateFunctionExpr) -> bool {
 impl Operator for RowCount {
     fn execute(&self, stream: usize, mut context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         // Any other input would pass it on to scans whose rows it needs.
-        if self.input.is::<CayenneScanExec>() {
+        if self.input.name() == SCAN_NODE {
             context = with_config(&context, context.session_config().clone().with_extension(Arc::new(OnlyCounted)));
         }
         let baseline = BaselineMetrics::new(&self.metrics, stream);

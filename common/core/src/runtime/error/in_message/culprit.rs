@@ -50,6 +50,13 @@ impl Error {
         self
     }
 
+    /// Whether it is `cause`, perhaps after a [`context`](Self::context).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_caused_by(&self, cause: &Self) -> bool {
+        self.message.strip_suffix(&cause.message).is_some_and(|context| context.is_empty() || context.ends_with(": "))
+    }
+
     /// The same error at another line and column, or at none.
     #[doc(hidden)]
     #[must_use]
