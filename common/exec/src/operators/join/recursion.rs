@@ -28,7 +28,7 @@ struct Kept(Weak<Mutex<HashMap<Place, PendingBuild>>>);
 
 const REPEATABLE_NODES: [&str; 8] = [
     "DataSourceExec",
-    "PacedExec",
+    crate::operators::PACED_NODE,
     "CooperativeExec",
     "BarrierExec",
     "ProjectionExec",
