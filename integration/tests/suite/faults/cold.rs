@@ -367,8 +367,7 @@ mod full {
             former.check(&client, &as_of(at)).await?;
             ensure!(lake.cluster.metric(DOWNLOADS).await? > 0.0, "no cold file was read");
 
-            wide.change_by_key(&lake.cluster, &client).await?;
-            for change in [Change::Values, Change::Merge, Change::Optimize] {
+            for change in [Change::UpdateByKey, Change::DeleteByKey, Change::Values, Change::Merge, Change::Optimize] {
                 wide.apply(&client, change).await?;
                 wide.check_all(&client).await?;
             }

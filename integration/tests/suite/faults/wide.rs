@@ -289,7 +289,9 @@ impl Wide {
 
     /// Checks the table once its index and its maintained aggregate serve the queries.
     pub(crate) async fn check_all(&self, client: &Client) -> Result<()> {
-        let by_index = "SELECT count(*) FROM t WHERE v = 7";
+        // Without a row that has the value, statistics may leave the index no file.
+        let value = self.rows.values().find_map(|row| row.v).context("no row has a value")?;
+        let by_index = &format!("SELECT count(*) FROM t WHERE v = {value}");
         wait_until("the index serves all files", PATIENCE, || async {
             let is_used = scan_metric(client, by_index, "lookup_index(v)").await? > 0;
             Ok((is_used && scan_metric(client, by_index, "uncovered_files").await? == 0).then_some(()))

@@ -1,7 +1,7 @@
 //! Longer histories, and those that move or lose an executor.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_common::plan::host::ScanPartition;
 use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns, wait_until};
 use anyhow::{Context, ensure};
 use futures::future::try_join;
@@ -66,16 +66,21 @@ fn derived_files_outlive_their_former_versions_and_move_beside_writes() {
         let cluster = ClusterBuilder::default().executors(3).version_retention(Duration::from_secs(5)).start().await?;
         let client = cluster.client()?;
         let mut wide = Wide::create(&client, "replicas = 1").await?;
-        wide.change(&client, &[Values, DeleteByKey, Merge]).await?;
-        let superseded = format!("SELECT max(k + g) FROM {}", as_of(version(&client).await?));
-        wide.change(&client, &[Notes]).await?;
-        wait_until("the former versions expire", PATIENCE, || async {
-            for executor in cluster.executors() {
-                executor.host().sweep().await;
+        wide.change(&client, &[Values, DeleteByKey, Merge, Notes]).await?;
+        wide.check(&client, "t").await?;
+        for executor in cluster.executors() {
+            let host = executor.host();
+            for held in host.partitions() {
+                let (Some(epoch), Some(newest)) = (held.epoch, held.version) else { continue };
+                let (partition, version) = (held.partition, newest - 1);
+                let former = &ScanPartition { partition, epoch, version, write_id: None, staged: None };
+                wait_until("the former versions expire", PATIENCE, || async move {
+                    host.sweep().await;
+                    Ok(host.pin(former).await.err())
+                })
+                .await?;
             }
-            Ok(client.query(&superseded).await.err().filter(|failure| failure.kind() == ErrorKind::NotFound))
-        })
-        .await?;
+        }
 
         // The new owner has nothing cached.
         let drained = drain_primary(&client).await?;
