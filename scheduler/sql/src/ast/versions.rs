@@ -17,7 +17,7 @@ use super::{
     time_forms,
 };
 use crate::{
-    dialect::{arrays::dimensions, spellings::element_by_name},
+    dialect::{aggregates::is_null, arrays::dimensions, spellings::element_by_name},
     parse::{has_array_in_parentheses, has_query_form},
     syntax::function_name,
 };
@@ -72,14 +72,6 @@ pub(crate) fn v4_form_of_arguments(function: &str, values: &[Bound]) -> Option<&
         ("lag" | "lead", [_, offset, ..]) if varies(offset) => Some("a column as the offset"),
         ("ntile", [count]) if is_null(count) => Some("NULL as the argument"),
         _ => None,
-    }
-}
-
-/// Whether a value is the literal NULL, perhaps cast.
-pub(crate) fn is_null(value: &Bound) -> bool {
-    match value {
-        Bound::Cast(cast) => is_null(&cast.expr),
-        other => matches!(other, Bound::Literal(literal, _) if literal.is_null()),
     }
 }
 

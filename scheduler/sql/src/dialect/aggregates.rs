@@ -12,7 +12,6 @@ use datafusion::{
 };
 
 use super::numbers::{WHOLE, cast_in_place, is_exact, narrow, replace, type_of, unify};
-use crate::ast::versions::is_null;
 
 /// Those whose result has a type that depends on that of their first argument.
 const TYPED_BY_VALUE: [&str; 13] = [
@@ -168,4 +167,12 @@ fn total(call: &Expr, name: &str, argument: impl FnOnce(Expr) -> Expr) -> Result
         replace(value, |value| named_cast().call(vec![value, lit(casts.join(", "))]));
     }
     Ok(call)
+}
+
+/// Whether a value is the literal NULL, perhaps cast.
+pub(crate) fn is_null(value: &Expr) -> bool {
+    match value {
+        Expr::Cast(cast) => is_null(&cast.expr),
+        other => matches!(other, Expr::Literal(literal, _) if literal.is_null()),
+    }
 }

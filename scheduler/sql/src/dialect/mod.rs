@@ -5,7 +5,7 @@
 //!   Those on intervals, JSON, strings, times and arrays first pass `intervals`, `jsonb`, `texts`, `bytes`, `times` and `arrays`.
 //! * `relations` types set operations and `VALUES`.
 //! * `input_order` hands the order of a subquery to the aggregates above it.
-mod aggregates;
+pub(crate) mod aggregates;
 pub(crate) mod arrays;
 mod bytes;
 pub(crate) mod calls;
