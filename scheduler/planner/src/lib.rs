@@ -37,6 +37,7 @@ pub mod statistics;
 pub mod subqueries;
 #[cfg(test)]
 mod tests;
+mod uuid_values;
 pub mod write;
 
 pub use self::compat::{cost, reduce};

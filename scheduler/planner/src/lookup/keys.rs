@@ -22,7 +22,8 @@ use datafusion::{
     },
 };
 
-use super::parameters::{as_uuid, operand, position};
+use super::parameters::{operand, position};
+use crate::uuid_values::as_uuid;
 
 /// Most partitions that are all asked, for an index that lacks the partition columns.
 const MAX_PARTITIONS: usize = 256;

@@ -6,7 +6,8 @@ use std::ops::Range;
 use arrow::array::ArrayRef;
 use datafusion::common::ScalarValue;
 
-use super::{KeyedScan, Steps, keys::Value, parameters::as_uuid};
+use super::{KeyedScan, Steps, keys::Value};
+use crate::uuid_values::as_uuid;
 
 /// Their positions. The `items` of a run have all values of each, none of them NULL.
 #[derive(Debug, Default)]

@@ -1,13 +1,12 @@
 //! Where a parameter means the same as a literal of its type, whatever its value.
 use ancho_common::{
     functions::uuids,
-    text_types::TextType,
     tree::{PlanTree, Tree},
 };
 use arrow::datatypes::Schema;
 use datafusion::{
     common::{
-        DFSchema, ScalarValue,
+        DFSchema,
         tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     },
     error::Result,
@@ -46,12 +45,6 @@ pub(super) fn cast_to_uuid(plan: &LogicalPlan, parameters: &Schema) -> Result<Ve
         })
     })?;
     Ok(positions)
-}
-
-/// What that cast makes of a value; `None` if it fails.
-pub(crate) fn as_uuid(value: &ScalarValue) -> Option<ScalarValue> {
-    let stored = TextType::Uuid.parse(value.try_as_str()??).ok()?;
-    Some(ScalarValue::Utf8View(Some(stored.into_owned())))
 }
 
 pub(crate) fn is_comparison(op: Operator) -> bool {

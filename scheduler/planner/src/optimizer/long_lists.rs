@@ -19,7 +19,7 @@ use datafusion::{
     logical_expr_common::casts::try_cast_literal_to_type,
 };
 
-use crate::{catalog::table::scanned_table, lookup::parameters::as_uuid};
+use crate::{catalog::table::scanned_table, uuid_values::as_uuid};
 
 /// A shorter list is left as it is.
 const MIN_ITEMS: usize = 64;
