@@ -156,6 +156,14 @@ async fn an_expiry_that_was_rolled_back_is_repeated() {
     check_reopened(partition, &[2, NEWEST]).await;
 }
 
+/// Its expiries fail until the hook's `left` is raised.
+fn open_with_failing_expiry(dir: &Path) -> (Partition, Arc<At>) {
+    let (left, hit) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let hook = Arc::new(At { step: Step::Expire, left, outcome: Outcome::Fail, hit });
+    let options = PartitionOptions { failpoints: Some(hook.clone()), ..PartitionOptions::default() };
+    (Partition::open(dir, options).unwrap(), hook)
+}
+
 #[tokio::test]
 async fn the_versions_of_a_failed_expiry_go_with_the_next_one() {
     let beginning = Beginning::new(async |dir: &Path| filled(dir, true).await).await;
@@ -164,10 +172,7 @@ async fn the_versions_of_a_failed_expiry_go_with_the_next_one() {
         let home = TempDir::new().unwrap();
         let dir = home.path().join("p");
         beginning.copy(&dir);
-        let (left, hit) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        let hook = Arc::new(At { step: Step::Expire, left, outcome: Outcome::Fail, hit });
-        let options = PartitionOptions { failpoints: Some(hook.clone()), ..PartitionOptions::default() };
-        let partition = Partition::open(&dir, options).unwrap();
+        let (partition, hook) = open_with_failing_expiry(&dir);
         expire_but(&partition, &[2]).await.unwrap_err();
         assert!(matches!(partition.pin(Some(3)), Err(cayenne::Error::VersionExpired { .. })));
 
@@ -216,10 +221,7 @@ async fn a_missing_base_is_found_even_if_its_expiry_has_failed() {
         let home = TempDir::new().unwrap();
         let dir = home.path().join("p");
         beginning.copy(&dir);
-        let (left, hit) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        let hook = Arc::new(At { step: Step::Expire, left, outcome: Outcome::Fail, hit });
-        let options = PartitionOptions { failpoints: Some(hook.clone()), ..PartitionOptions::default() };
-        let partition = Partition::open(&dir, options).unwrap();
+        let (partition, hook) = open_with_failing_expiry(&dir);
         expire_but(&partition, &[8]).await.unwrap_err();
         assert!(scrub(&partition).await.unwrap().is_empty());
 
