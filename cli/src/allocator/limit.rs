@@ -4,7 +4,7 @@ use std::{
     ffi::{c_int, c_long},
     sync::{
         Mutex,
-        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicU8, AtomicUsize, Ordering::Relaxed},
     },
     thread,
     time::Duration,
@@ -39,8 +39,7 @@ const DECAY_SHARE: usize = 64;
 /// The limit of a watched process. It is locked during a check.
 static LIMIT: Mutex<Option<u64>> = Mutex::new(None);
 static UNCHECKED_BYTES: AtomicUsize = AtomicUsize::new(0);
-static IS_TIGHT: AtomicBool = AtomicBool::new(false);
-static IS_FULL: AtomicBool = AtomicBool::new(false);
+static PRESSURE: AtomicU8 = AtomicU8::new(Pressure::Low as u8);
 
 /// How close to its limit a process is after a purge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,11 +52,12 @@ enum Pressure {
 }
 
 impl Pressure {
+    #[inline]
     fn current() -> Self {
-        match (is_tight(), IS_FULL.load(Relaxed)) {
-            (_, true) => Self::Full,
-            (true, false) => Self::Tight,
-            (false, false) => Self::Low,
+        match PRESSURE.load(Relaxed) {
+            0 => Self::Low,
+            1 => Self::Tight,
+            _ => Self::Full,
         }
     }
 
@@ -81,8 +81,7 @@ impl Pressure {
             Self::Full => 0,
         };
         mi_option_set_default(PURGE_DELAY, delay);
-        IS_TIGHT.store(self != Self::Low, Relaxed);
-        IS_FULL.store(self == Self::Full, Relaxed);
+        PRESSURE.store(self as u8, Relaxed);
         // One used byte keeps a huge page resident. A kernel that refuses has none.
         #[cfg(target_os = "linux")]
         let _ = nix::sys::prctl::set_thp_disable(self != Self::Low);
@@ -149,7 +148,7 @@ pub(super) fn free_without_purge(block: Vec<u8>) {
 /// Whether the pages of a buffer that the pool does not keep must be able to return to the system.
 #[inline]
 pub(super) fn is_tight() -> bool {
-    IS_TIGHT.load(Relaxed)
+    Pressure::current() != Pressure::Low
 }
 
 /// Precedes a request to mimalloc.
