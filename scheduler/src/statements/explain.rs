@@ -5,7 +5,7 @@ use ancho_common::error::{Error, Result};
 use ancho_control::state::{ClusterState, lookup::existing};
 use ancho_frontend::service::QueryStream;
 use ancho_planner::{attempt::Attempt, explain};
-use ancho_sql::{logical::result_types, passes::of_query};
+use ancho_sql::logical::result_types;
 use arrow::{
     array::{ArrayRef, RecordBatch, StringArray},
     compute::concat_batches,
@@ -89,8 +89,7 @@ pub(super) async fn logical(
             match change.plan(&table)? {
                 Planned::Clear => return Ok(None),
                 Planned::Changes(form, query) => {
-                    let plan = attempt.logical(of_query(query)?, parameters).await;
-                    let plan = plan.map_err(|error| change.restated(error, attempt.session()))?;
+                    let plan = change.bind(attempt, query, parameters).await?;
                     let plan = with_typed_parameters(plan, &table)?;
                     let mut changes = result_types::resolve(plan, attempt.session())?;
                     if let Some(narrow) = change.narrow(attempt, state, &table)? {

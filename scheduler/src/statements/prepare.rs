@@ -105,8 +105,7 @@ impl StatementContext {
                 match change.plan(&table)? {
                     dml::Planned::Clear => (Arc::clone(&none), none),
                     dml::Planned::Changes(form, query) => {
-                        let rows = attempt.logical(of_query(query)?, None).await;
-                        let rows = rows.map_err(|error| change.restated(error, attempt.session()))?;
+                        let rows = change.bind(&attempt, query, None).await?;
                         let rows = with_typed_parameters(rows, &table)?;
                         let (kind, returning) = (WriteKind::Change(form), change.returning(&table)?);
                         let write = Write { table, rows, kind, first_of: Vec::new(), returning, named: Vec::new() };

@@ -19,7 +19,7 @@ use ancho_planner::{
     options::PlanOptions,
     refusal::PlanResult,
 };
-use ancho_sql::{logical::result_types, passes::of_query};
+use ancho_sql::logical::result_types;
 use arrow::array::RecordBatch;
 use datafusion::{
     logical_expr::{LogicalPlan, WriteOp, dml::InsertOp},
@@ -191,8 +191,7 @@ impl StatementContext {
                     Ok(writer.clear(&state, &table, caller).await?)
                 }
                 dml::Planned::Changes(form, query) => {
-                    let plan = caller.unless_gone(attempt.logical(of_query(query)?, parameters).boxed()).await;
-                    let plan = plan.map_err(|error| change.restated(error, attempt.session()))?;
+                    let plan = caller.unless_gone(change.bind(&attempt, query, parameters).boxed()).await?;
                     let rows = result_types::resolve(plan, attempt.session())?;
                     if let Some(narrow) = change.narrow(&attempt, &state, &table)?.filter(|_| self.held.is_none()) {
                         let lost = has_lost.load(Ordering::Relaxed);

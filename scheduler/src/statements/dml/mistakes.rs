@@ -1,26 +1,40 @@
-//! Restates the errors of a change's query in terms of the statement that the client wrote.
+//! Binds a change's query, and restates its errors in terms of the statement that the client wrote.
 use std::ops::ControlFlow;
 
 use ancho_common::{
     dialect::folded,
-    error::{Condition, Error},
+    error::{Condition, Error, Result},
     walk::Walk,
 };
-use ancho_sql::passes::reference_of;
+use ancho_planner::attempt::Attempt;
+use ancho_sql::passes::{of_query, reference_of};
+use arrow::array::RecordBatch;
 use datafusion::{
     common::TableReference,
     execution::SessionState,
-    logical_expr::sqlparser::{
-        ast::{Expr, Merge, MergeAction, MergeInsertKind, Query, Spanned, Visitor},
-        tokenizer::Span,
+    logical_expr::{
+        LogicalPlan,
+        sqlparser::{
+            ast::{Expr, Merge, MergeAction, MergeInsertKind, Query, Spanned, Visitor},
+            tokenizer::Span,
+        },
     },
 };
 
 use super::{Change, Form, merge_scope::name_of};
 
 impl Change {
-    /// The error to report if binding the query of [`Self::plan`] fails with `error`.
-    pub(crate) fn restated(&self, error: Error, session: &SessionState) -> Error {
+    /// The logical plan of the query of [`Self::plan`].
+    pub(crate) async fn bind(
+        &self,
+        attempt: &Attempt,
+        query: Box<Query>,
+        parameters: Option<&RecordBatch>,
+    ) -> Result<LogicalPlan> {
+        attempt.logical(of_query(query)?, parameters).await.map_err(|error| self.restated(error, attempt.session()))
+    }
+
+    fn restated(&self, error: Error, session: &SessionState) -> Error {
         let is_grouping = error.has_condition(Condition::Grouping);
         let restated = match &self.form {
             Form::Update(update) if is_grouping => {
