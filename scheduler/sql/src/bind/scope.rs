@@ -227,6 +227,8 @@ pub(super) struct Scope<'a> {
     pub(super) locals: &'a [(String, Expr)],
     /// Collects the aggregates of this query that stand in its subqueries, if the clause may have aggregates.
     pub(super) aggregates: Option<&'a RefCell<Vec<Expr>>>,
+    /// The statement that the query stands for, if that changes single rows and so may have no aggregates.
+    pub(super) change: Option<&'a str>,
     pub(super) windows: Option<&'a Windows>,
     /// The computed keys of `GROUP BY`, which must be bound alike wherever they are repeated.
     pub(super) keys: &'a [&'a ast::Expr],
@@ -243,6 +245,7 @@ impl<'a> Scope<'a> {
             precedence: Outputs::AfterOuter,
             locals: &[],
             aggregates: None,
+            change: None,
             windows: None,
             keys: &[],
             has_outer_join: false,

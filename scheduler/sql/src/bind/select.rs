@@ -8,7 +8,8 @@ use datafusion::{
         Expr, Filter, LogicalPlan,
         sqlparser::{
             ast::{self, Distinct, GroupByExpr, SelectItem, Spanned},
-            tokenizer::Span,
+            keywords::Keyword,
+            tokenizer::{Span, Token},
         },
     },
 };
@@ -41,6 +42,8 @@ pub(super) struct Clauses<'a> {
     pub(super) windows: Option<&'a named_windows::Windows>,
     pub(super) ordering: Ordering<'a>,
     pub(super) role: Role<'a>,
+    /// See [`Scope::change`].
+    pub(super) change: Option<&'a str>,
     pub(super) has_outer_join: bool,
     /// Columns are named as in the dialect `ancho`, whatever the dialect.
     pub(super) has_planned_names: bool,
@@ -58,6 +61,7 @@ impl<'a> Clauses<'a> {
             windows: None,
             ordering: Ordering::default(),
             role: Role::Inner,
+            change: None,
             has_outer_join: false,
             has_planned_names: false,
         }
@@ -121,6 +125,14 @@ pub(super) fn filtered(input: LogicalPlan, condition: Expr) -> Result<LogicalPla
     Ok(LogicalPlan::Filter(Filter::try_new(condition, Arc::new(input))?))
 }
 
+/// The select that the scheduler makes of an `UPDATE` or a `MERGE` has that keyword in place of `SELECT`.
+fn change_of(select: &ast::Select) -> Option<&str> {
+    match &select.select_token.0.token {
+        Token::Word(word) if matches!(word.keyword, Keyword::UPDATE | Keyword::MERGE) => Some(word.value.as_str()),
+        _ => None,
+    }
+}
+
 impl Binder<'_> {
     pub(super) fn select(
         &mut self,
@@ -162,6 +174,7 @@ impl Binder<'_> {
             windows: Some(&windows),
             ordering: ordering.clone(),
             role,
+            change: change_of(select),
             has_outer_join,
             ..Clauses::of(&select.projection)
         };
@@ -179,7 +192,8 @@ impl Binder<'_> {
         let (schema, aggregates, keys) = (rows.schema()?, RefCell::default(), computed_keys(clauses.group_by));
         let Relation { mut plan, columns } = rows;
         let scope = Scope {
-            aggregates: Some(&aggregates),
+            aggregates: clauses.change.is_none().then_some(&aggregates),
+            change: clauses.change,
             windows: clauses.windows,
             keys: &keys,
             has_outer_join: clauses.has_outer_join,

@@ -13,7 +13,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 };
 
 use super::{
-    assigned, check_clauses, column_index,
+    assigned, check_clauses, column_index, forbid_aggregates,
     generated::{Overriding, checked},
     merge_keys, quoted, select_of,
     splices::Splices,
@@ -96,6 +96,11 @@ pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
         quoted(CLAUSE_COLUMN),
     );
     let mut query = splices.parse(&text)?;
+    if let Some(joined) = select_of(&mut query)?.from.first_mut()
+        && let TableFactor::Derived { subquery, .. } = &mut joined.relation
+    {
+        forbid_aggregates(select_of(subquery)?, "MERGE");
+    }
     set_first_table(&mut query, &merge.source)?;
     target.unqualify(&mut query);
     Ok(query)

@@ -44,7 +44,7 @@ use datafusion::{
                 ObjectName, OutputClause, Query, Select, SelectItem, SetExpr, Spanned, Statement as Sql,
                 TableWithJoins, Truncate, TruncateIdentityOption, Update, UpdateTableFromKind, Value, With,
             },
-            tokenizer::Span,
+            tokenizer::{Span, Token},
         },
     },
 };
@@ -302,6 +302,7 @@ fn planned_update(update: &Update, table: &Table) -> Result<Planned> {
     let select = select_of(&mut query)?;
     select.projection = changed_rows(&target, table, values, true);
     select.selection = update.selection.clone();
+    forbid_aggregates(select, "UPDATE");
     if let Some(UpdateTableFromKind::BeforeSet(from) | UpdateTableFromKind::AfterSet(from)) = &update.from {
         select.from.extend(from.iter().cloned());
     }
@@ -326,6 +327,11 @@ fn select_of(query: &mut Query) -> Result<&mut Select> {
         SetExpr::Select(select) => Ok(select),
         _ => Err(Error::internal("the query of a change is not a SELECT")),
     }
+}
+
+/// The binder refuses aggregates in a select whose keyword is `UPDATE` or `MERGE`. No client can write such a select.
+fn forbid_aggregates(select: &mut Select, keyword: &str) {
+    select.select_token.0.token = Token::make_keyword(keyword);
 }
 
 /// The new value of each column, where there is one.

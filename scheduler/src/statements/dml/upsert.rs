@@ -37,10 +37,11 @@ use datafusion::{
 };
 
 use super::{
-    assigned, generated,
+    assigned, forbid_aggregates, generated,
     merge::typed,
     quoted,
     run::{Write, hold},
+    select_of,
     splices::Splices,
     target::Target,
 };
@@ -135,6 +136,7 @@ impl Upsert {
             }
         };
         let mut query = splices.parse(&sql)?;
+        forbid_aggregates(select_of(&mut query)?, "UPDATE");
         target.unqualify(&mut query);
 
         let source = in_columns(insert.rows, &table.name.to_string(), fields)?;

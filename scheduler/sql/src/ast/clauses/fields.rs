@@ -114,10 +114,10 @@ classified! {
     With { used: recursive cte_tables; spelling: with_token; }
     Cte { used: alias query; refused: from; notice: materialized; spelling: closing_paren_token; }
     Select {
-        used: distinct top projection from prewhere selection group_by having named_window qualify flavor;
+        used: select_token distinct top projection from prewhere selection group_by having named_window qualify flavor;
         refused: select_modifiers exclude into lateral_views connect_by cluster_by sort_by value_table_mode;
         notice: optimizer_hints distribute_by;
-        spelling: select_token top_before_distinct window_before_qualify;
+        spelling: top_before_distinct window_before_qualify;
     }
     WildcardAdditionalOptions {
         used: opt_exclude opt_except opt_replace;
