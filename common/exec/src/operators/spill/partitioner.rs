@@ -51,7 +51,7 @@ impl Partitioner {
 
     /// `keys` have one value for each row of `batch`.
     pub(in crate::operators) fn push(&mut self, batch: &RecordBatch, keys: &[ArrayRef]) -> Result<()> {
-        self.push_except(batch, keys, &[]).map(drop)
+        self.hold(batch, keys, &[])
     }
 
     /// The same without the rows of the partitions `excepted`. Returns which rows those are.
@@ -61,18 +61,22 @@ impl Partitioner {
         keys: &[ArrayRef],
         excepted: &[usize],
     ) -> Result<BooleanArray> {
+        self.hold(batch, keys, excepted)?;
         let mut left = BooleanBufferBuilder::new(batch.num_rows());
         left.append_n(batch.num_rows(), false);
+        for part in excepted {
+            self.splitter.rows_of(*part).iter().for_each(|row| left.set_bit(*row as usize, true));
+        }
+        Ok(BooleanArray::new(left.finish(), None))
+    }
+
+    fn hold(&mut self, batch: &RecordBatch, keys: &[ArrayRef], excepted: &[usize]) -> Result<()> {
         self.splitter.split(keys, batch.num_rows())?;
         let (index, mut taken) = (self.held.len(), 0);
-        for (part, rows) in self.rows.iter_mut().enumerate() {
+        for (part, rows) in self.rows.iter_mut().enumerate().filter(|(part, _)| !excepted.contains(part)) {
             let own = self.splitter.rows_of(part);
-            if excepted.contains(&part) {
-                own.iter().for_each(|row| left.set_bit(*row as usize, true));
-            } else {
-                rows.extend(own.iter().map(|row| (index, *row as usize)));
-                taken += own.len();
-            }
+            rows.extend(own.iter().map(|row| (index, *row as usize)));
+            taken += own.len();
         }
         if taken > 0 {
             self.held.push(batch.clone());
@@ -81,7 +85,7 @@ impl Partitioner {
         if self.held_bytes >= BUFFER_BYTES || self.held.len() >= BUFFER_BATCHES {
             self.flush()?;
         }
-        Ok(BooleanArray::new(left.finish(), None))
+        Ok(())
     }
 
     /// For rows that a [`Splitter`] of the same level has assigned to `part`.
