@@ -1,4 +1,4 @@
-//! Chooses larger batches for queries over many narrow rows.
+//! Chooses larger batches for queries over many narrow rows, and smaller ones for those that shuffle long values.
 //!
 //! The limits on value sizes count 8,192 rows as a batch, and batches are outside of the memory pool. So a plan keeps
 //! that size if its rows can be wide: with many columns, nested values, computed strings, long stored strings or unknown
@@ -13,7 +13,7 @@ use ancho_common::{
     tree::Tree,
 };
 use ancho_control::state::ClusterState;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Schema};
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
     execution::SessionState,
@@ -24,7 +24,7 @@ use datafusion::{
     },
     prelude::SessionConfig,
 };
-use datafusion_distributed::{DistributedExt, DistributedLeafExec, NetworkBoundaryExt};
+use datafusion_distributed::{DistributedExt, DistributedLeafExec, NetworkBoundaryExt, NetworkShuffleExec};
 
 use crate::distribute::topology::Topology;
 
@@ -36,6 +36,11 @@ const MAX_COLUMNS: usize = 64;
 const MAX_STORED_ROW_BYTES: u64 = 512;
 /// Stored bytes of a partition that are not attributed to its rows.
 const PARTITION_OVERHEAD_BYTES: u64 = 64 << 10;
+/// Stored bytes from which a value is long. Decoded, it takes about twice as many.
+const LONG_VALUE_BYTES: u64 = 64;
+/// A shuffle copies each batch several times. With so few long values, the copies stay in the CPU's caches and in buffers
+/// that the allocator reuses. Fewer would not fill half of the 1 MiB buffers into which Arrow coalesces strings.
+const SMALL_BATCH_ROWS: usize = 4096;
 /// Functions whose result is a part of an argument, or the same in another case.
 const KEEP_STRINGS_SHORT: &[&str] =
     &["substr", "left", "right", "split_part", "btrim", "ltrim", "rtrim", "nullif", "lower", "upper"];
@@ -43,15 +48,66 @@ const KEEP_STRINGS_SHORT: &[&str] =
 /// The configuration to execute `plan` with. Executors with little free memory ignore the larger size.
 pub(crate) fn config_for(session: &SessionState, plan: &Arc<dyn ExecutionPlan>) -> SessionConfig {
     let topology = session.config().get_extension::<Topology>();
-    let rows = topology.and_then(|topology| largest_scan_if_narrow(plan, &topology.state, true));
-    if rows.is_some_and(|rows| rows >= MIN_SCANNED_ROWS) {
+    if let Some(rows) = topology.and_then(|topology| batch_rows(plan, &topology.state)) {
         // Despite its name, this sets the batch size of every operator in every task.
         let mut config = session.config().clone();
-        if config.set_distributed_shuffle_batch_size(LARGE_BATCH_ROWS).is_ok() {
+        if config.set_distributed_shuffle_batch_size(rows).is_ok() {
             return config;
         }
     }
     session.config().clone()
+}
+
+/// `None` for the session's own size.
+fn batch_rows(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState) -> Option<usize> {
+    if shuffles_long_values(plan, state) {
+        return Some(SMALL_BATCH_ROWS);
+    }
+    (largest_scan_if_narrow(plan, state, true)? >= MIN_SCANNED_ROWS).then_some(LARGE_BATCH_ROWS)
+}
+
+/// Whether a query shuffles values without a fixed width, and most of the many rows that it scans have long ones.
+fn shuffles_long_values(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState) -> bool {
+    let (mut open, mut scans, mut shuffles) = (vec![plan], Vec::<&CayenneScanExec>::new(), false);
+    while let Some(node) = open.pop() {
+        if node.is::<PartitionWriteExec>() {
+            return false;
+        }
+        if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
+            open.push(leaf.original());
+        } else if let Some(boundary) = node.as_network_boundary() {
+            shuffles |= node.is::<NetworkShuffleExec>() && variable_columns(&node.schema()) > 0;
+            open.extend(boundary.input_stage().local_plan());
+        } else {
+            scans.extend(node.downcast_ref::<CayenneScanExec>());
+            open.extend(node.children());
+        }
+    }
+    let (mut all, mut long) = (0_u64, 0_u64);
+    for scan in scans.into_iter().filter(|scan| shuffles && scan.aggregate().is_none()) {
+        let Some(table) = state.tables.get(&scan.source().table_id) else { continue };
+        let (mut rows, mut bytes) = (0_u64, 0_u64);
+        for stored in scan.source().partitions.iter().filter_map(|at| table.partitions.get(&at.scan.partition)) {
+            rows = rows.saturating_add(stored.rows);
+            bytes = bytes.saturating_add(stored.bytes.saturating_sub(PARTITION_OVERHEAD_BYTES));
+        }
+        all = all.saturating_add(rows);
+        if variable_columns(&scan.schema()) > 0 && has_long_values(&table.schema.0, rows, bytes) {
+            long = long.saturating_add(rows);
+        }
+    }
+    long >= MIN_SCANNED_ROWS && long > all / 2
+}
+
+/// Whether the columns without a fixed width have long values on average, even if the others are not compressed.
+fn has_long_values(schema: &Schema, rows: u64, stored_bytes: u64) -> bool {
+    let fixed: usize = schema.fields().iter().filter_map(|field| field.data_type().primitive_width()).sum();
+    stored_bytes > rows.saturating_mul(fixed as u64 + variable_columns(schema) as u64 * LONG_VALUE_BYTES)
+}
+
+/// The number of columns without a fixed width.
+fn variable_columns(schema: &Schema) -> usize {
+    schema.fields().iter().filter(|field| !has_fixed_width(field.data_type())).count()
 }
 
 /// Whether no row of a stage can be wide.
@@ -72,7 +128,7 @@ fn largest_scan_if_narrow(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState, a
         } else if let Some(table) = node.downcast_ref::<SmallTableExec>() {
             rows_if_narrow(table.original()?, state)?;
         } else if let Some(boundary) = node.as_network_boundary() {
-            if all_stages || !node.schema().fields().iter().all(|field| has_fixed_width(field.data_type())) {
+            if all_stages || variable_columns(&node.schema()) > 0 {
                 open.push(Arc::clone(boundary.input_stage().local_plan()?));
             }
         } else if node.children().is_empty() {
@@ -122,7 +178,7 @@ fn may_grow(expr: &Arc<dyn PhysicalExpr>) -> bool {
 /// The rows of a scan's partitions, unless it reads strings from wide rows.
 fn rows_if_narrow(scan: &CayenneScanExec, state: &ClusterState) -> Option<u64> {
     let table = state.tables.get(&scan.source().table_id)?;
-    let reads_strings = !scan.schema().fields().iter().all(|field| has_fixed_width(field.data_type()));
+    let reads_strings = variable_columns(&scan.schema()) > 0;
     let mut rows = 0_u64;
     for placed in &scan.source().partitions {
         let partition = table.partitions.get(&placed.scan.partition)?;
@@ -138,9 +194,21 @@ fn rows_if_narrow(scan: &CayenneScanExec, state: &ClusterState) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use arrow::datatypes::Field;
     use datafusion::prelude::SessionContext;
 
     use super::*;
+
+    #[test]
+    fn values_are_long_by_the_stored_bytes_that_other_columns_leave_them() {
+        for (numbers, strings, row_bytes, is_long) in
+            [(1, 1, 100, true), (1, 1, 72, false), (5, 1, 100, false), (1, 2, 100, false), (1, 2, 200, true)]
+        {
+            let types = [vec![DataType::Int64; numbers], vec![DataType::Utf8View; strings]].concat();
+            let schema = Schema::new(types.into_iter().map(|of| Field::new("c", of, true)).collect::<Vec<_>>());
+            assert_eq!(has_long_values(&schema, 1000, 1000 * row_bytes), is_long, "{numbers}, {strings}, {row_bytes}");
+        }
+    }
 
     #[tokio::test]
     async fn nested_values_and_computed_strings_are_wide() {
