@@ -45,9 +45,6 @@ use crate::{
 
 /// Most parts of a query that are tried.
 const MAX_TRIALS: usize = 1000;
-/// The aggregates that check an argument when their state is made.
-const CHECK_CONSTANTS: [&str; 4] =
-    ["approx_percentile_cont", "approx_percentile_cont_with_weight", "percentile_cont", "string_agg"];
 
 /// The error to locate, as an extension of a session. Binding then fails with it at its position.
 #[derive(Debug, Clone)]
@@ -232,12 +229,12 @@ impl Binder<'_> {
         for value in values {
             arguments.push(self.session.create_physical_expr(value.clone(), schema)?);
         }
-        let is_discrete = matches!(function.name(), "quantile_disc" | QUANTILE_DESCENDING);
         match function {
             WindowFunctionDefinition::WindowUDF(own) => {
                 create_udwf_window_expr(&own, &arguments, schema.as_arrow(), "value".to_owned(), false)?;
             }
-            WindowFunctionDefinition::AggregateUDF(own) if is_discrete || CHECK_CONSTANTS.contains(&own.name()) => {
+            WindowFunctionDefinition::AggregateUDF(own) => {
+                let is_discrete = matches!(own.name(), "quantile_disc" | QUANTILE_DESCENDING);
                 let builder = AggregateExprBuilder::new(own, arguments).schema(Arc::clone(schema.inner()));
                 let mut state = builder.alias("value").build()?.create_accumulator()?;
                 // It checks its fraction with each row.
@@ -245,7 +242,6 @@ impl Binder<'_> {
                     state.update_batch(&[new_null_array(&value.get_type(schema)?, 1), fraction.to_array()?])?;
                 }
             }
-            WindowFunctionDefinition::AggregateUDF(_) => {}
         }
         Ok(())
     }
@@ -260,18 +256,30 @@ impl Binder<'_> {
         let rows =
             LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: true, schema: Arc::new(schema.clone()) });
         let plan = self.try_plan(project(rows, vec![value.clone().alias("value")])?)?;
+        self.try_parts(&value, |part| self.try_scalar(part, schema))?;
+        for coerced in plan.expressions() {
+            self.try_parts(&coerced, |part| self.try_over_rows(part, schema))?;
+        }
+        Ok(())
+    }
+
+    /// Fails at the first part whose trial fails with the sought error.
+    fn try_parts(&self, value: &Expr, trial: impl Fn(&Expr) -> error::Result<()>) -> error::Result<()> {
         let mut failure = None;
         value.apply(|part| {
-            if let Expr::ScalarFunction(call) = part
-                && call.func.signature().volatility == Volatility::Immutable
-                && let Err(own) = self.try_call(call, schema)
-                && self.sought.as_ref().is_some_and(|sought| sought.is(&own))
-            {
-                failure = Some(own);
-                return Ok(TreeNodeRecursion::Stop);
+            failure = trial(part).err().filter(|own| self.sought.as_ref().is_some_and(|sought| sought.is(own)));
+            Ok(if failure.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+        })?;
+        failure.map_or(Ok(()), Err)
+    }
+
+    fn try_scalar(&self, part: &Expr, schema: &DFSchema) -> error::Result<()> {
+        match part {
+            Expr::ScalarFunction(call) if call.func.signature().volatility == Volatility::Immutable => {
+                self.try_call(call, schema)
             }
             // Only physical planning finds that there is no such cast.
-            if let Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field }) = part {
+            Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field }) => {
                 let null = ScalarValue::try_from(&expr.get_type(schema)?)?;
                 let (expr, field) = (Box::new(lit(null)), Arc::clone(field));
                 let alone = match part {
@@ -279,21 +287,10 @@ impl Binder<'_> {
                     _ => Expr::TryCast(TryCast { expr, field }),
                 };
                 self.session.create_physical_expr(alone, schema)?;
+                Ok(())
             }
-            Ok(TreeNodeRecursion::Continue)
-        })?;
-        for coerced in plan.expressions() {
-            coerced.apply(|part| {
-                if let Err(own) = self.try_over_rows(part, schema)
-                    && self.sought.as_ref().is_some_and(|sought| sought.is(&own))
-                {
-                    failure = Some(own);
-                    return Ok(TreeNodeRecursion::Stop);
-                }
-                Ok(TreeNodeRecursion::Continue)
-            })?;
+            _ => Ok(()),
         }
-        failure.map_or(Ok(()), Err)
     }
 }
 
