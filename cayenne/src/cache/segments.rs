@@ -53,6 +53,8 @@ pub(crate) struct ChunkId {
 pub(crate) enum Key {
     /// What is known of a file's layout.
     Layout(Uuid),
+    /// The footer of a derived file, for the next one.
+    WrittenFooter(Uuid),
     /// A chunk as it is stored.
     Chunk(ChunkId),
     /// The same in a larger form that is faster to read.
@@ -68,14 +70,18 @@ pub(crate) enum Key {
 impl Key {
     pub(super) fn file(&self) -> Uuid {
         match *self {
-            Key::Layout(file) | Key::Tail(file) | Key::Block(file, _) | Key::Run(file, _) => file,
+            Key::Layout(file)
+            | Key::WrittenFooter(file)
+            | Key::Tail(file)
+            | Key::Block(file, _)
+            | Key::Run(file, _) => file,
             Key::Chunk(id) | Key::Expanded(id) => id.file,
         }
     }
 
     fn shard(&self) -> usize {
         let part = match *self {
-            Key::Layout(_) | Key::Tail(_) => 0,
+            Key::Layout(_) | Key::WrittenFooter(_) | Key::Tail(_) => 0,
             Key::Block(_, number) | Key::Run(_, number) => number,
             Key::Chunk(id) | Key::Expanded(id) => id.column ^ id.number as u64,
         };
@@ -95,7 +101,7 @@ pub(crate) enum Piece {
     Rows(Arc<TableSchema>, RowBlock),
     /// With its own bytes and its shared dictionary, which counts once while any of its chunks is here.
     Chunk(Arc<Chunk>, usize, Option<Arc<Dictionary>>),
-    /// With its size. Its type belongs to the scan.
+    /// With its size. Its type belongs to the user of the key.
     Layout(Arc<dyn Any + Send + Sync>, usize),
     Run(Bytes),
 }

@@ -37,6 +37,9 @@ use vortex::session::registry::{Id, ReadContext};
 use super::session::read_session;
 use super::sink::HashingSink;
 
+/// About what the parsed layouts take for each segment.
+const LAYOUT_BYTES: usize = 1536;
+
 /// Columns of a stored file, and where their segments are.
 pub(crate) struct StoredColumns {
     /// Each with the highest number of its segments.
@@ -46,6 +49,26 @@ pub(crate) struct StoredColumns {
     segments: Arc<[SegmentSpec]>,
     /// Those of the columns, in the order of their numbers.
     used: Vec<(u32, SegmentSpec)>,
+}
+
+/// The footer that a splice has written. Its layouts need no parsing.
+pub(crate) struct WrittenFooter {
+    footer: Footer,
+    /// Of the file. A layout knows only those that there were when it was made.
+    encodings: ReadContext,
+}
+
+impl WrittenFooter {
+    /// As [`StoredColumns::of`].
+    pub(crate) fn columns(&self, names: &[&str]) -> VortexResult<Option<StoredColumns>> {
+        let stored = StoredColumns::of(&self.footer, names)?;
+        Ok(stored.map(|stored| StoredColumns { encodings: self.encodings.ids().to_vec(), ..stored }))
+    }
+
+    /// About its memory.
+    pub(crate) fn bytes(&self) -> usize {
+        self.footer.segment_map().len() * LAYOUT_BYTES
+    }
 }
 
 /// Segments that follow each other in their file, with their numbers.
@@ -229,14 +252,20 @@ impl Splice {
     }
 
     /// Ends the file, which has columns of these stored names with so many NULLs. Each is copied or was encoded, in this order.
-    pub(crate) async fn finish(mut self, stored: &StoredColumns, columns: &[(&str, u64)]) -> VortexResult<HashingSink> {
-        for buffer in self.footer(stored, columns)? {
+    pub(crate) async fn finish(
+        mut self,
+        stored: &StoredColumns,
+        columns: &[(&str, u64)],
+    ) -> VortexResult<(HashingSink, WrittenFooter)> {
+        let footer = self.footer(stored, columns)?;
+        let buffers = footer.clone().into_serializer().with_offset(self.output.sink.length()).serialize()?;
+        for buffer in buffers {
             self.output.append(buffer).await?;
         }
-        Ok(self.output.sink)
+        Ok((self.output.sink, WrittenFooter { footer, encodings: self.encodings }))
     }
 
-    fn footer(&self, stored: &StoredColumns, columns: &[(&str, u64)]) -> VortexResult<Vec<ByteBuffer>> {
+    fn footer(&self, stored: &StoredColumns, columns: &[(&str, u64)]) -> VortexResult<Footer> {
         let (mut encoded, mut layouts) = (self.encoded.children()?.into_iter(), Vec::new());
         for (name, _) in columns {
             layouts.push(match stored.layouts.get(*name) {
@@ -252,8 +281,7 @@ impl Splice {
         let counts = columns.iter().map(|(_, nulls)| count(*nulls)).collect();
         let statistics = FileStatistics::new_with_dtype(counts, &dtype);
         let root = StructLayout::new(self.rows(), dtype, layouts).into_layout();
-        let footer = Footer::new(root, self.output.segments.clone().into(), Some(statistics), self.encodings.clone());
-        footer.into_serializer().with_offset(self.output.sink.length()).serialize()
+        Ok(Footer::new(root, self.output.segments.clone().into(), Some(statistics), self.encodings.clone()))
     }
 
     /// The same layout over the copies of its segments.

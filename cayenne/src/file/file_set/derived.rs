@@ -17,6 +17,7 @@ use vortex::error::vortex_err;
 
 use super::FileSet;
 use super::base::Base;
+use crate::cache::segments::{Key, Piece};
 use crate::error::{Error, Result};
 use crate::file::context::FileContext;
 use crate::file::data_file::DataFile;
@@ -33,7 +34,7 @@ use crate::format::layout;
 use crate::format::null_values::zeros_under_nulls;
 use crate::format::session::{bounded_write_session, plain_strategy, write_strategy};
 use crate::format::sink::HashingSink;
-use crate::format::splice::{Splice, StoredColumns};
+use crate::format::splice::{Splice, StoredColumns, WrittenFooter};
 use crate::lookup_index::definition::Definition;
 use crate::options::maintenance::DeltaEncoding;
 use crate::schema::TableSchema;
@@ -99,6 +100,30 @@ impl Derivation {
     }
 }
 
+/// The columns of the former file with these stored names, as [`StoredColumns::of`] gives them.
+async fn stored_columns(context: &FileContext, from: &Derivation, names: &[&str]) -> Result<Option<StoredColumns>> {
+    let former = &from.former;
+    let written = match context.options.cache.footers().get(Key::WrittenFooter(former.id)) {
+        Some(Piece::Layout(cached, _)) => cached.downcast::<WrittenFooter>().ok(),
+        _ => None,
+    };
+    let stored = match written {
+        Some(written) => written.columns(names),
+        None => {
+            let footer = read_footer(context, &former.name, &former.summary, &from.read).await?;
+            StoredColumns::of(&footer, names)
+        }
+    };
+    stored.map_err(|source| vortex_error(context, "read", &former.name, source))
+}
+
+/// Caches the footer of a derived file in place of the former file's, which is about to be replaced.
+fn keep_footer(context: &FileContext, former: Uuid, file: Uuid, footer: WrittenFooter) {
+    let (cache, bytes) = (context.options.cache.footers(), footer.bytes());
+    cache.evict(&[former]);
+    cache.put(Key::WrittenFooter(file), Piece::Layout(Arc::new(footer), bytes));
+}
+
 /// Sees the decoded rows on their way to the encoder.
 struct Intake {
     context: Arc<FileContext>,
@@ -157,11 +182,7 @@ impl FileSet {
         let (context, schema) = (Arc::clone(&self.context), Arc::clone(&self.schema));
         let names: Vec<&str> = schema.stored.fields().iter().map(|field| field.name().as_str()).collect();
         let copied: Vec<&str> = (0..names.len()).filter(|at| !from.encoded.contains(at)).map(|at| names[at]).collect();
-        let footer = read_footer(&context, &from.former.name, &from.former.summary, &from.read).await?;
-        let stored = StoredColumns::of(&footer, &copied);
-        let Some(stored) = stored.map_err(|source| vortex_error(&context, "read", &from.former.name, source))? else {
-            return Ok(None);
-        };
+        let Some(stored) = stored_columns(&context, &from, &copied).await? else { return Ok(None) };
         context.check_space()?;
         let base = Base::of(&context, &from, &stored).await?;
         let known = base.as_ref().map(|base| Arc::clone(&base.known));
@@ -203,7 +224,8 @@ impl FileSet {
             summary.columns[*column] = encoded;
         }
         let columns: Vec<_> = names.iter().zip(&summary.columns).map(|(name, of)| (*name, of.null_count)).collect();
-        let sink = file.finish(&stored, &columns).await.map_err(failed)?;
+        let (sink, footer) = file.finish(&stored, &columns).await.map_err(failed)?;
+        keep_footer(&context, from.former.id, id, footer);
         let runs = intake.index.finish(rows).await;
         let record = FileRecord {
             schema_id: schema.id,
