@@ -55,13 +55,19 @@ pub(super) fn create(
     Ok(HashingSink::new(file, hasher, written, move || hook.step(Step::WriteBytes).map_err(io::Error::other)))
 }
 
-/// Makes a written file durable, reads it back, and gives its record the length and the checksums.
-pub(super) async fn complete(context: &Arc<FileContext>, sink: HashingSink, record: FileRecord) -> Result<FileRecord> {
+/// Makes a written file durable, reads it back, and gives its record the length and the checksums. `copied` is as in
+/// [`check_content`].
+pub(super) async fn complete(
+    context: &Arc<FileContext>,
+    sink: HashingSink,
+    record: FileRecord,
+    copied: &[usize],
+) -> Result<FileRecord> {
     let hook = Arc::clone(context);
     let syncing = tokio::task::spawn_blocking(move || sync(&hook, sink, record));
     let (record, read) = syncing.await.map_err(|error| context.died("syncing a data file", error))??;
     let footer = read_footer(context, &record.path, &record.summary, &read).await?;
-    check_content(&footer, &record).map_err(|detail| damaged(context, &record.path, detail))?;
+    check_content(&footer, &record, copied).map_err(|detail| damaged(context, &record.path, detail))?;
     Ok(record)
 }
 
@@ -124,8 +130,9 @@ pub(super) async fn read_footer(
     }
 }
 
-/// Compares a file's own account of itself with the metastore's.
-pub(super) fn check_content(footer: &Footer, record: &FileRecord) -> std::result::Result<(), String> {
+/// Compares a file's own account of itself with the metastore's. The layouts of the `copied` columns, in ascending order,
+/// come from a checked file and are not parsed again; parsing the footer has compared their row counts.
+pub(super) fn check_content(footer: &Footer, record: &FileRecord, copied: &[usize]) -> std::result::Result<(), String> {
     let rows = record.summary.rows;
     if footer.row_count() != rows {
         return Err(format!("its footer counts {} rows instead of {rows}", footer.row_count()));
@@ -134,9 +141,12 @@ pub(super) fn check_content(footer: &Footer, record: &FileRecord) -> std::result
         return Err("a segment lies beyond its end".to_owned());
     }
     if footer.layout().is::<StructLayoutEncoding>() {
-        let columns = footer.layout().children().map_err(|error| error.to_string())?;
-        if let Some((index, column)) = columns.iter().enumerate().find(|(_, column)| column.row_count() != rows) {
-            return Err(format!("column {index} has {} rows instead of {rows}", column.row_count()));
+        // The first slot is that of the validity.
+        for index in (0..footer.layout().nslots() - 1).filter(|index| copied.binary_search(index).is_err()) {
+            let column = footer.layout().slot(index + 1).map_err(|error| error.to_string())?;
+            if let Some(column) = column.filter(|column| column.row_count() != rows) {
+                return Err(format!("column {index} has {} rows instead of {rows}", column.row_count()));
+            }
         }
     }
     let Some(statistics) = footer.statistics() else {

@@ -43,7 +43,7 @@ pub(crate) fn encode(
     let buffer = ByteBuffer::from(bytes);
     let written = read_session().open_options().open_buffer(buffer.clone());
     let written = written.map_err(|source| vortex_error(context, "encode", &record.path, source))?;
-    check_content(written.footer(), &record).map_err(|detail| damaged(context, &record.path, detail))?;
+    check_content(written.footer(), &record, &[]).map_err(|detail| damaged(context, &record.path, detail))?;
     context.options.cache.segments().put(Key::Tail(ids.0), Piece::Bytes(buffer));
     Ok(Some(record))
 }

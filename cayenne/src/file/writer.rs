@@ -243,7 +243,7 @@ impl DataFileWriter {
             runs,
             statistics: self.statistics.take().map(|builder| builder.finish(bytes)).unwrap_or_default(),
         };
-        new_file::complete(&self.context, sink, record).await
+        new_file::complete(&self.context, sink, record, &[]).await
     }
 }
 

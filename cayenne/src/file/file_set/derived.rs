@@ -65,6 +65,8 @@ pub(crate) struct Derivation {
 pub(super) struct Unsynced {
     sink: HashingSink,
     record: FileRecord,
+    /// The columns that were not encoded.
+    copied: Vec<usize>,
 }
 
 /// Whether it is known beforehand which timestamps of a file's encoded columns are late.
@@ -181,8 +183,9 @@ impl FileSet {
         self.sync_derived().await?;
         let (context, schema) = (Arc::clone(&self.context), Arc::clone(&self.schema));
         let names: Vec<&str> = schema.stored.fields().iter().map(|field| field.name().as_str()).collect();
-        let copied: Vec<&str> = (0..names.len()).filter(|at| !from.encoded.contains(at)).map(|at| names[at]).collect();
-        let Some(stored) = stored_columns(&context, &from, &copied).await? else { return Ok(None) };
+        let copied: Vec<usize> = (0..names.len()).filter(|at| !from.encoded.contains(at)).collect();
+        let copied_names: Vec<&str> = copied.iter().map(|at| names[*at]).collect();
+        let Some(stored) = stored_columns(&context, &from, &copied_names).await? else { return Ok(None) };
         context.check_space()?;
         let base = Base::of(&context, &from, &stored).await?;
         let known = base.as_ref().map(|base| Arc::clone(&base.known));
@@ -244,7 +247,7 @@ impl FileSet {
             runs,
             statistics: intake.statistics.and_then(|statistics| statistics.finish().ok()).unwrap_or_default(),
         };
-        self.unsynced = Some(Unsynced { sink, record });
+        self.unsynced = Some(Unsynced { sink, record, copied });
         Ok(Some(id))
     }
 
@@ -286,9 +289,9 @@ impl FileSet {
     /// Syncs the last derived file and checks it. That is mostly waiting for the disk.
     pub(crate) async fn sync_derived(&mut self) -> Result<()> {
         self.check_whole()?;
-        let Some(Unsynced { sink, record }) = self.unsynced.take() else { return Ok(()) };
+        let Some(Unsynced { sink, record, copied }) = self.unsynced.take() else { return Ok(()) };
         self.broken = true;
-        self.derived.push(new_file::complete(&self.context, sink, record).await?);
+        self.derived.push(new_file::complete(&self.context, sink, record, &copied).await?);
         self.broken = false;
         Ok(())
     }

@@ -46,6 +46,6 @@ impl FileSet {
         self.created.add(record.path.clone());
         let mut sink = new_file::create(&context, (path.as_path(), None), FileHasher::default(), Arc::default())?;
         sink.write_all(bytes).await.map_err(|source| Error::io("write", &path, source))?;
-        new_file::complete(&context, sink, FileRecord { storage: Storage::File, ..record }).await.map(Some)
+        new_file::complete(&context, sink, FileRecord { storage: Storage::File, ..record }, &[]).await.map(Some)
     }
 }
