@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, RecordBatch};
+use arrow::array::{
+    Array, ArrayRef, AsArray, BooleanBufferBuilder, PrimitiveArray, RecordBatch, downcast_primitive_array,
+};
+use arrow::buffer::NullBuffer;
 use arrow::compute::interleave;
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{ArrowPrimitiveType, SchemaRef};
 use arrow::error::ArrowError;
 use datafusion::execution::TaskContext;
 use futures::StreamExt;
@@ -80,26 +83,80 @@ impl Merge {
             false => left.partition_point(|position| (*position as usize) < first + rows),
         };
         (self.rows, self.updated) = (first + rows, from + count);
-        let mut picks: Vec<(usize, usize)> = Vec::new();
-        if !self.is_dense && count > 0 {
-            picks.extend((0..rows).map(|row| (0, row)));
-            for (value, position) in left[..count].iter().enumerate() {
-                picks[*position as usize - first] = (1, value);
-            }
-        }
+        let places: Vec<usize> = match self.is_dense {
+            true => Vec::new(),
+            false => left[..count].iter().map(|position| *position as usize - first).collect(),
+        };
         let new = |values: usize| self.assigned.values[values].slice(from, count);
         let column = |source: &Source| -> std::result::Result<ArrayRef, ArrowError> {
             match *source {
                 Source::Assigned(values) => Ok(new(values)),
                 Source::Both(old, values) if count > 0 => {
-                    let values = new(values);
-                    let both: [&dyn Array; 2] = [stored.column(old).as_ref(), values.as_ref()];
-                    interleave(&both, &picks)
+                    replaced(stored.column(old).as_ref(), &places, new(values).as_ref())
                 }
                 Source::Stored(old) | Source::Both(old, _) => Ok(Arc::clone(stored.column(old))),
             }
         };
         let columns = self.sources.iter().map(column).collect::<std::result::Result<Vec<_>, _>>()?;
         RecordBatch::try_new(Arc::clone(&self.schema), columns)
+    }
+}
+
+/// `old` with the values of `new` at these places.
+fn replaced(old: &dyn Array, places: &[usize], new: &dyn Array) -> std::result::Result<ArrayRef, ArrowError> {
+    if old.data_type() == new.data_type() {
+        downcast_primitive_array! {
+            old => { return Ok(patched(old, places, new)); }
+            _ => {}
+        }
+    }
+    let mut picks: Vec<(usize, usize)> = (0..old.len()).map(|row| (0, row)).collect();
+    for (value, place) in places.iter().enumerate() {
+        picks[*place] = (1, value);
+    }
+    interleave(&[old, new], &picks)
+}
+
+/// The same for values of a fixed width, which need no work for each of the other rows.
+fn patched<T: ArrowPrimitiveType>(old: &PrimitiveArray<T>, places: &[usize], new: &dyn Array) -> ArrayRef {
+    let (new, mut values) = (new.as_primitive::<T>(), old.values().to_vec());
+    for (place, value) in places.iter().zip(new.values().iter()) {
+        values[*place] = *value;
+    }
+    let nulls = (old.null_count() + new.null_count() > 0).then(|| {
+        let mut valid = BooleanBufferBuilder::new(old.len());
+        match old.nulls() {
+            Some(nulls) => valid.append_buffer(nulls.inner()),
+            None => valid.append_n(old.len(), true),
+        }
+        for (value, place) in places.iter().enumerate() {
+            valid.set_bit(*place, new.is_valid(value));
+        }
+        NullBuffer::new(valid.finish())
+    });
+    Arc::new(PrimitiveArray::<T>::new(values.into(), nulls).with_data_type(old.data_type().clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::Int64Array;
+    use arrow::compute::cast;
+    use arrow::datatypes::DataType;
+
+    use super::*;
+
+    #[test]
+    fn values_and_nulls_are_replaced_in_slices_of_any_type() {
+        for data_type in [DataType::Int32, DataType::Decimal128(20, 2), DataType::Utf8] {
+            let array = |values: &[Option<i64>]| cast(&Int64Array::from(values.to_vec()), &data_type).unwrap();
+            for third in [None, Some(3)] {
+                let old = array(&[Some(0), Some(1), Some(2), third, third]).slice(1, 4);
+                for first in [None, Some(7)] {
+                    let new = array(&[Some(6), first, Some(8)]).slice(1, 2);
+                    let found = replaced(old.as_ref(), &[0, 2], new.as_ref()).unwrap();
+                    assert_eq!(&found, &array(&[first, Some(2), Some(8), third]), "{data_type}");
+                }
+            }
+        }
     }
 }
