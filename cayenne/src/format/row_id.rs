@@ -60,13 +60,20 @@ pub(crate) fn named_rows(batch: &RecordBatch) -> Result<BTreeMap<Uuid, NamedRows
 
 /// The positions as a set. Scans mostly give them in ascending order, which needs no search for each.
 pub(crate) fn position_set(positions: &[u64]) -> RoaringTreemap {
-    if positions.last().is_some_and(|last| *last <= u64::from(u32::MAX))
-        && positions.is_sorted()
-        && let Ok(low) = RoaringBitmap::from_sorted_iter(positions.iter().map(|position| *position as u32))
-    {
-        return RoaringTreemap::from_bitmaps([(0, low)]);
-    }
-    positions.iter().copied().collect()
+    let ascending = positions.first().zip(positions.last());
+    let ascending = ascending.filter(|(_, last)| **last <= u64::from(u32::MAX) && positions.is_sorted_by(|a, b| a < b));
+    let low = match ascending {
+        Some((&first, &last)) if last - first + 1 == positions.len() as u64 => {
+            let mut all = RoaringBitmap::new();
+            all.insert_range(first as u32..=last as u32);
+            // Roaring unites and subtracts runs one at a time.
+            all.remove_run_compression();
+            Some(all)
+        }
+        Some(_) => RoaringBitmap::from_sorted_iter(positions.iter().map(|position| *position as u32)).ok(),
+        None => None,
+    };
+    low.map_or_else(|| positions.iter().copied().collect(), |low| RoaringTreemap::from_bitmaps([(0, low)]))
 }
 
 fn run_starts<T: PartialEq>(values: &[T]) -> Vec<u64> {
@@ -134,7 +141,10 @@ mod tests {
     #[test]
     fn positions_in_any_order_give_the_same_set() {
         let dense: Vec<u64> = (0..70_000).step_by(3).collect();
-        for positions in [vec![], dense, vec![4, 4, 5], vec![9, 2], vec![1, 1 << 32], vec![1 << 32, 1]] {
+        let gapless: Vec<u64> = (5..70_000).collect();
+        for positions in
+            [vec![], vec![7], dense, gapless, vec![4, 4, 6], vec![9, 2], vec![1, 1 << 32], vec![1 << 32, 1]]
+        {
             assert_eq!(position_set(&positions), positions.iter().copied().collect::<RoaringTreemap>());
         }
     }
