@@ -34,6 +34,8 @@ const OVERHEAD: usize = 512;
 const SHARDS: usize = 128;
 /// Expanded chunks leave this part of the cache free, so that the next new chunk does not evict them.
 const HEADROOM_SHARE: u64 = 4;
+/// A cache that grows by need has a horizon of at least this part of its limit.
+const HORIZON_SHARE: u64 = 16;
 /// The memory of a piece that was not used for so long counts as spare. A cache that grows by need releases it.
 const IDLE: Duration = Duration::from_secs(600);
 
@@ -163,6 +165,8 @@ pub(crate) struct Segments {
     lent_bytes: AtomicU64,
     /// Of all chunks that were offered. It is a clock that stands still while the cache has what scans need.
     missed_bytes: AtomicU64,
+    /// Two reads of a chunk count towards expanding it if no more bytes were missed between them.
+    horizon_bytes: u64,
     started: Instant,
     /// It has the keys of all shards, and is locked before any of them is written.
     ledger: Mutex<Ledger>,
@@ -175,7 +179,7 @@ pub(crate) struct Segments {
 impl Segments {
     /// Any piece may fill it.
     pub(super) fn new(limit_bytes: u64) -> Self {
-        Self { is_by_need: false, ..Self::by_need(limit_bytes, 0) }
+        Self { is_by_need: false, horizon_bytes: limit_bytes, ..Self::by_need(limit_bytes, 0) }
     }
 
     /// Copies of the page cache take at most `copy_bytes` of the limit.
@@ -186,6 +190,7 @@ impl Segments {
             is_by_need: true,
             lent_bytes: AtomicU64::new(0),
             missed_bytes: AtomicU64::new(0),
+            horizon_bytes: copy_bytes.clamp(limit_bytes / HORIZON_SHARE, limit_bytes),
             started: Instant::now(),
             ledger: Mutex::new(Ledger::new(limit_bytes, copy_bytes)),
             free_bytes: AtomicU64::new(limit_bytes),
@@ -249,10 +254,10 @@ impl Segments {
         may_fit && self.insert(key, piece, class, cutoffs)
     }
 
-    /// Notes a read of most of a chunk's rows, and returns how many came before. Reads count together only if a full cache
-    /// would have kept the chunk between them.
+    /// Notes a read of most of a chunk's rows, and returns how many came before. Reads count together only if the cache
+    /// could have kept a copy between them: what is too large to copy is too large to expand.
     pub(crate) fn dense_read(&self, uses: &Uses) -> u64 {
-        uses.dense_read(self.missed_bytes.load(Ordering::Relaxed), self.limit_bytes)
+        uses.dense_read(self.missed_bytes.load(Ordering::Relaxed), self.horizon_bytes)
     }
 
     /// Whether an expanded chunk of this size may be put. Evicts idle pieces for it.
@@ -440,6 +445,19 @@ mod tests {
         let (cache, uses) = (Segments::new(8 * OVERHEAD as u64), histories(100));
         let scans = [0..40, 0..40, 0..40, 40..90, 0..8, 90..95, 90..95, 90..95];
         assert_eq!(scans.map(|chunks| scan(&cache, &uses, chunks)), [0, 8, 8, 0, 8, 0, 0, 5]);
+    }
+
+    #[test]
+    fn by_need_only_reads_within_the_bound_of_copies_count_towards_expanding() {
+        let earlier_reads = |cache: Segments, missed: usize| {
+            let (chunk, others) = (Uses::default(), histories(missed));
+            cache.dense_read(&chunk);
+            scan(&cache, &others, 0..missed);
+            cache.dense_read(&chunk)
+        };
+        assert_eq!([20, 21].map(|missed| earlier_reads(by_need(160, 20), missed)), [1, 0]);
+        assert_eq!([10, 11].map(|missed| earlier_reads(by_need(160, 0), missed)), [1, 0]);
+        assert_eq!([160, 161].map(|missed| earlier_reads(Segments::new(160 * OVERHEAD as u64), missed)), [1, 0]);
     }
 
     #[test]
