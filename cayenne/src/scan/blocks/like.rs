@@ -69,7 +69,10 @@ impl Like {
     }
 
     fn matches(&self, text: &[u8]) -> bool {
-        let between = text.strip_prefix(&self.prefix[..]).and_then(|rest| rest.strip_suffix(&self.suffix[..]));
+        // An empty vector points to no memory, and `memcmp` is very slow there, even for no bytes.
+        let rest = if self.prefix.is_empty() { Some(text) } else { text.strip_prefix(&self.prefix[..]) };
+        let between =
+            if self.suffix.is_empty() { rest } else { rest.and_then(|rest| rest.strip_suffix(&self.suffix[..])) };
         between.is_some_and(|between| {
             self.inner
                 .iter()
