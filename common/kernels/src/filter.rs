@@ -25,18 +25,19 @@ pub struct Comparison {
     pub negated: bool,
 }
 
-#[inline(always)]
-fn bloom_hash(value: i64) -> u64 {
-    let mixed = value.cast_unsigned().wrapping_mul(0x9E37_79B9_7F4A_7C15);
-    (mixed ^ (mixed >> 32)).wrapping_mul(0xD6E8_FEB8_6659_FD93)
-}
+/// A Bloom filter hashes in 32 bits, so that a vector holds eight keys. The factors fold the upper half of a key into the
+/// lower, mix it twice, and choose the bits.
+const BLOOM_FACTORS: [u32; 4] = [0x7FEB_352D, 0x9E37_79B1, 0x85EB_CA6B, 0xC2B2_AE35];
 
-/// The word of a value in a Bloom filter of so many words, and its bits there.
+/// The word of a value in a Bloom filter of so many words, and its four bits there, which are in the same half.
 #[inline(always)]
 pub fn bloom_place(value: i64, words: usize) -> (usize, u64) {
-    let hash = bloom_hash(value);
-    let bit = |shift: u32| 1_u64 << ((hash >> shift) % 64);
-    ((hash >> 44) as usize & (words - 1), bit(26) | bit(32) | bit(38))
+    let [fold, first, second, choose] = BLOOM_FACTORS;
+    let mixed = ((value >> 32) as u32).wrapping_mul(fold).wrapping_add(value as u32).wrapping_mul(first);
+    let hash = (mixed ^ (mixed >> 16)).wrapping_mul(second);
+    let (half, places) = (hash >> (31 - words.ilog2()), hash.wrapping_mul(choose));
+    let bit = |shift: u32| 1_u32 << ((places >> shift) % 32);
+    ((half / 2) as usize, u64::from(bit(27) | bit(22) | bit(17) | bit(12)) << (half % 2 * 32))
 }
 
 impl<'a> Filter<'a> {

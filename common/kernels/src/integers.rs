@@ -395,8 +395,7 @@ impl Integers {
             (Node::Stored(stored), Filter::Range(..)) => 160 / stored.width,
             (Node::Lookup { values, .. }, _) if values.len() <= 256 => 64,
             (_, Filter::Range(..)) | (Node::Runs { .. }, _) => 16,
-            (_, Filter::Bitmap(..)) => 4,
-            (_, Filter::Bloom(_)) => 2,
+            (_, Filter::Bitmap(..) | Filter::Bloom(_)) => 4,
         };
         match &*self.0 {
             _ if live == 0 => {}

@@ -5,7 +5,7 @@ use std::arch::x86_64::*;
 use fearless_simd::prelude::*;
 use fearless_simd::{Avx2, kernel, u8x32};
 
-use super::{Comparison, Filter};
+use super::{BLOOM_FACTORS, Comparison, Filter};
 use crate::lanes::Lanes;
 
 /// Sums of two numbers below this do not wrap in 32 bits.
@@ -53,6 +53,7 @@ pub(super) fn keep(avx2: Avx2, filter: Filter<'_>, lanes: Lanes<'_>, words: &mut
             }
             keep_members(avx2, lanes, lanes.base.wrapping_sub(first) as i32, bitmap, words);
         }
+        Filter::Bloom(bloom) if (1..SMALL).contains(&(bloom.len() as u64)) => keep_likely(avx2, lanes, bloom, words),
         _ => return false,
     }
     true
@@ -153,6 +154,45 @@ kernel!(
                 let halves = _mm256_shuffle_ps::<0x88>(_mm256_castsi256_ps(first), _mm256_castsi256_ps(second));
                 members(_mm256_permute4x64_epi64::<0xD8>(_mm256_castps_si256(halves)))
             }),
+        }
+    }
+);
+
+kernel!(
+    /// Tests lanes of at least two bytes against a Bloom filter, as [`super::bloom_place`] fills it.
+    #[expect(unsafe_code, reason = "a gather tests eight keys at once")]
+    fn keep_likely(avx2: Avx2, lanes: Lanes<'_>, bloom: &[u64], words: &mut [u64]) {
+        let factor = |at: usize| _mm256_set1_epi32(BLOOM_FACTORS[at].cast_signed());
+        let (fold, first, second, choose) = (factor(0), factor(1), factor(2), factor(3));
+        let (base, last_bit) = (_mm256_set1_epi64x(lanes.base), _mm256_set1_epi32(31));
+        let shift = _mm_cvtsi32_si128((31 - bloom.len().ilog2()).cast_signed());
+        let members = |front: __m256i, back: __m256i| {
+            let front = _mm256_castsi256_ps(_mm256_add_epi64(front, base));
+            let back = _mm256_castsi256_ps(_mm256_add_epi64(back, base));
+            let lower = _mm256_castps_si256(_mm256_shuffle_ps::<0x88>(front, back));
+            let upper = _mm256_castps_si256(_mm256_shuffle_ps::<0xDD>(front, back));
+            let folded = _mm256_permute4x64_epi64::<0xD8>(_mm256_add_epi32(_mm256_mullo_epi32(upper, fold), lower));
+            let mixed = _mm256_mullo_epi32(folded, first);
+            let hash = _mm256_mullo_epi32(_mm256_xor_si256(mixed, _mm256_srli_epi32::<16>(mixed)), second);
+            let (half, places) = (_mm256_srl_epi32(hash, shift), _mm256_mullo_epi32(hash, choose));
+            // SAFETY: the shift leaves fewer than 32 bits, and a number below that of the filter's half words.
+            let found = unsafe { _mm256_i32gather_epi32::<4>(bloom.as_ptr().cast(), half) };
+            let bit = |place: __m256i| _mm256_srlv_epi32(found, _mm256_and_si256(place, last_bit));
+            let two = _mm256_and_si256(bit(_mm256_srli_epi32::<27>(places)), bit(_mm256_srli_epi32::<22>(places)));
+            let others = _mm256_and_si256(bit(_mm256_srli_epi32::<17>(places)), bit(_mm256_srli_epi32::<12>(places)));
+            _mm256_movemask_ps(_mm256_castsi256_ps(_mm256_slli_epi32::<31>(_mm256_and_si256(two, others))))
+        };
+        match lanes.width {
+            2 => keep_bits!(lanes, words, 2, 8, part => {
+                let (front, back) = (_mm_cvtsi64_si128(word(part)), _mm_cvtsi64_si128(word(&part[8..])));
+                members(_mm256_cvtepu16_epi64(front), _mm256_cvtepu16_epi64(back))
+            }),
+            4 => keep_bits!(lanes, words, 4, 8, part => {
+                let all = load(avx2, part);
+                let (front, back) = (_mm256_castsi256_si128(all), _mm256_extracti128_si256::<1>(all));
+                members(_mm256_cvtepu32_epi64(front), _mm256_cvtepu32_epi64(back))
+            }),
+            _ => keep_bits!(lanes, words, 8, 8, part => members(load(avx2, part), load(avx2, &part[32..]))),
         }
     }
 );
