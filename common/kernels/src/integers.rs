@@ -404,7 +404,7 @@ impl Integers {
             _ if live * cost < len && len <= 1 << 16 => {
                 keep_nth(words, &passing(&self.values(&Selection::Listed(&positions(words, 0), start)), filter));
             }
-            Node::Stored(stored) => live_tiles(len, 8 * TILE / stored.width, words, |first, len, words| {
+            Node::Stored(stored) => live_tiles(len, 8 * TILE / stored.lent_width(), words, |first, len, words| {
                 stored.with_lanes(start + first, len, &mut |lanes| filter.keep(lanes, words));
             }),
             Node::Patched { inner, rows: patched, values } => {

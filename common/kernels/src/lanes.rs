@@ -171,6 +171,12 @@ impl Step {
         }
     }
 
+    /// Its two lines, of those from the start of a group on.
+    #[inline(always)]
+    fn sources(self, packed: &[[u8; LINE]]) -> (&[u8; LINE], &[u8; LINE]) {
+        (&packed[usize::from(self.low_line)], &packed[usize::from(self.high_line)])
+    }
+
     #[inline(always)]
     fn word(self, low: &[u8; LINE], high: &[u8; LINE], at: usize) -> u64 {
         let (low, high) = (u64::from_le_bytes(low.as_chunks().0[at]), u64::from_le_bytes(high.as_chunks().0[at]));
@@ -210,8 +216,15 @@ impl Stored {
         (*self.bytes).as_ref()
     }
 
+    /// Of the lanes that it lends. Packed lanes of 8 bytes are halved if their offsets fit, and their values do not wrap.
+    pub(crate) fn lent_width(&self) -> usize {
+        let fits =
+            !self.steps.is_empty() && self.bits <= 32 && self.base.checked_add_unsigned(ones(self.bits)).is_some();
+        if fits { self.width.min(4) } else { self.width }
+    }
+
     fn lanes<'a>(&self, bytes: &'a [u8]) -> Lanes<'a> {
-        Lanes { bytes, width: self.width, base: self.base, max: ones(self.bits) }
+        Lanes { bytes, width: self.lent_width(), base: self.base, max: ones(self.bits) }
     }
 
     /// Lends `len` values from `start` on in whole bytes.
@@ -220,14 +233,27 @@ impl Stored {
         if self.steps.is_empty() {
             return read(self.lanes(&self.bytes()[from..to]));
         }
-        let needed = (to.div_ceil(LINE) - from / LINE) * LINE;
+        let halvings = usize::from(self.lent_width() < self.width);
+        let needed = ((to.div_ceil(LINE) - from / LINE) * LINE) >> halvings;
         let mut buffer = UNPACKED.take();
         buffer.resize(buffer.len().max(needed + 64), 0);
         let aligned = buffer.as_ptr().addr().wrapping_neg() % 64;
         let lines = &mut buffer[aligned..aligned + needed];
-        unpack(self, from / LINE, lines.as_chunks_mut().0);
-        read(self.lanes(&lines[from % LINE..][..to - from]));
+        self.unpack(from / LINE, LINE >> halvings, lines);
+        read(self.lanes(&lines[(from % LINE) >> halvings..][..(to - from) >> halvings]));
         UNPACKED.set(buffer);
+    }
+
+    /// Fills `out` with the lines from `first` on, each in `line_bytes`: [`LINE`], or half of it.
+    fn unpack(&self, first: usize, line_bytes: usize, mut out: &mut [u8]) {
+        let (packed, lines) = (self.bytes().as_chunks::<LINE>().0, self.steps.len());
+        let (mut group, mut skipped) = (first >> lines.trailing_zeros(), first & (lines - 1));
+        while !out.is_empty() {
+            let bytes = out.len().min((lines - skipped) * line_bytes);
+            let (own, rest) = std::mem::take(&mut out).split_at_mut(bytes);
+            unpack_group(self, &packed[group * self.bits..], skipped, line_bytes, own);
+            (out, group, skipped) = (rest, group + 1, 0);
+        }
     }
 
     /// The values of at least one row, in any order.
@@ -250,60 +276,96 @@ impl Stored {
     }
 }
 
-fn unpack(stored: &Stored, first: usize, out: &mut [[u8; LINE]]) {
+/// As [`Stored::unpack`], within the 1,024 values that `packed` begins with.
+fn unpack_group(stored: &Stored, packed: &[[u8; LINE]], first: usize, line_bytes: usize, out: &mut [u8]) {
     #[cfg(target_arch = "x86_64")]
     if let Some(avx2) = crate::dispatch::avx2() {
-        return unpack_avx2(avx2, stored, first, out);
+        return unpack_avx2(avx2, stored, packed, first, line_bytes, out);
     }
-    let (packed, steps, bits) = (stored.bytes().as_chunks::<LINE>().0, stored.steps, stored.bits);
-    for (line, out) in out.iter_mut().enumerate() {
-        let (step, low, high) = sources(packed, steps, bits, first + line);
-        for (at, out) in out.as_chunks_mut::<8>().0.iter_mut().enumerate() {
-            *out = step.word(low, high, at).to_le_bytes();
+    for (step, out) in stored.steps[first..].iter().zip(out.chunks_mut(line_bytes)) {
+        let (low, high) = step.sources(packed);
+        if line_bytes == LINE {
+            for (at, out) in out[..LINE].as_chunks_mut::<8>().0.iter_mut().enumerate() {
+                *out = step.word(low, high, at).to_le_bytes();
+            }
+        } else {
+            for (at, out) in out[..LINE / 2].as_chunks_mut::<4>().0.iter_mut().enumerate() {
+                *out = (step.word(low, high, at) as u32).to_le_bytes();
+            }
         }
     }
 }
 
 #[cfg(target_arch = "x86_64")]
 fearless_simd::kernel!(
-    fn unpack_avx2(avx2: Avx2, stored: &Stored, first: usize, out: &mut [[u8; LINE]]) {
+    fn unpack_avx2(
+        avx2: Avx2,
+        stored: &Stored,
+        packed: &[[u8; LINE]],
+        first: usize,
+        line_bytes: usize,
+        out: &mut [u8],
+    ) {
         use std::arch::x86_64::*;
 
-        use fearless_simd::{Avx2, SimdFrom, u8x32};
+        use fearless_simd::{Avx2, SimdFrom, i64x4, u8x32};
 
         const AHEAD_BYTES: usize = 1024;
+        // A shift by a count for each lane is half the work of one by a single count, which the compiler would prefer.
+        static COUNTS: [[i64; 4]; 256] = {
+            let (mut counts, mut count) = ([[0; 4]; 256], 0_usize);
+            while count < 256 {
+                counts[count] = [count as i64; 4];
+                count += 1;
+            }
+            counts
+        };
 
-        let (packed, steps, bits) = (stored.bytes().as_chunks::<LINE>().0, stored.steps, stored.bits);
-        for (line, out) in out.iter_mut().enumerate() {
-            let (step, low, high) = sources(packed, steps, bits, first + line);
-            // The lines of a group are read out of order, which the processor's own prefetching does not follow.
-            let ahead = (((first + line) * LINE * bits) >> steps.len().trailing_zeros()) + LINE * bits + AHEAD_BYTES;
-            _mm_prefetch::<_MM_HINT_T0>(packed.as_ptr().cast::<i8>().wrapping_add(ahead));
-            _mm_prefetch::<_MM_HINT_T0>(packed.as_ptr().cast::<i8>().wrapping_add(ahead + LINE / 2));
-            let (right, left) = (_mm_cvtsi32_si128(step.right.into()), _mm_cvtsi32_si128(step.left.into()));
-            let low_mask = _mm256_set1_epi64x(step.low_mask.cast_signed());
-            let high_mask = _mm256_set1_epi64x(step.high_mask.cast_signed());
+        let counts = |count: u8| -> __m256i { i64x4::<Avx2>::simd_from(avx2, COUNTS[usize::from(count)]).into() };
+        let load = |line: &[u8; LINE], at: usize| -> __m256i {
+            u8x32::<Avx2>::simd_from(avx2, line.as_chunks::<32>().0[at]).into()
+        };
+        // The lines of a group are read out of order, which the processor's own prefetching does not follow.
+        let (steps, stride) = (&stored.steps[first..], (LINE * stored.bits) >> stored.steps.len().trailing_zeros());
+        let mut ahead = packed.as_ptr().cast::<i8>().wrapping_add(first * stride + LINE * stored.bits + AHEAD_BYTES);
+        if line_bytes == LINE {
+            for (step, out) in steps.iter().zip(out.as_chunks_mut::<LINE>().0) {
+                _mm_prefetch::<_MM_HINT_T0>(ahead);
+                _mm_prefetch::<_MM_HINT_T0>(ahead.wrapping_add(LINE / 2));
+                ahead = ahead.wrapping_add(stride);
+                let ((low, high), right, left) = (step.sources(packed), counts(step.right), counts(step.left));
+                let low_mask = _mm256_set1_epi64x(step.low_mask.cast_signed());
+                let high_mask = _mm256_set1_epi64x(step.high_mask.cast_signed());
+                for (at, out) in out.as_chunks_mut::<32>().0.iter_mut().enumerate() {
+                    let low = _mm256_and_si256(_mm256_srlv_epi64(load(low, at), right), low_mask);
+                    let high = _mm256_and_si256(_mm256_sllv_epi64(load(high, at), left), high_mask);
+                    *out = u8x32::<Avx2>::simd_from(avx2, _mm256_or_si256(low, high)).into();
+                }
+            }
+            return;
+        }
+        // A lane is a whole word, so the shifts bring in zeros, and one mask is enough.
+        let mask = _mm256_set1_epi32(ones(stored.bits) as i32);
+        for (step, out) in steps.iter().zip(out.as_chunks_mut::<{ LINE / 2 }>().0) {
+            _mm_prefetch::<_MM_HINT_T0>(ahead);
+            ahead = ahead.wrapping_add(stride);
+            let ((low, high), right, left) = (step.sources(packed), counts(step.right), counts(step.left));
             for (at, out) in out.as_chunks_mut::<32>().0.iter_mut().enumerate() {
-                let low = _mm256_srl_epi64(u8x32::<Avx2>::simd_from(avx2, low.as_chunks::<32>().0[at]).into(), right);
-                let high = _mm256_sll_epi64(u8x32::<Avx2>::simd_from(avx2, high.as_chunks::<32>().0[at]).into(), left);
-                let both = _mm256_or_si256(_mm256_and_si256(low, low_mask), _mm256_and_si256(high, high_mask));
-                *out = u8x32::<Avx2>::simd_from(avx2, both).into();
+                let front = _mm256_or_si256(
+                    _mm256_srlv_epi64(load(low, 2 * at), right),
+                    _mm256_sllv_epi64(load(high, 2 * at), left),
+                );
+                let back = _mm256_or_si256(
+                    _mm256_srlv_epi64(load(low, 2 * at + 1), right),
+                    _mm256_sllv_epi64(load(high, 2 * at + 1), left),
+                );
+                let halves = _mm256_shuffle_ps::<0x88>(_mm256_castsi256_ps(front), _mm256_castsi256_ps(back));
+                let ordered = _mm256_permute4x64_epi64::<0xD8>(_mm256_castps_si256(halves));
+                *out = u8x32::<Avx2>::simd_from(avx2, _mm256_and_si256(ordered, mask)).into();
             }
         }
     }
 );
-
-/// What an unpacked line is made of.
-#[inline(always)]
-fn sources<'a>(
-    packed: &'a [[u8; LINE]],
-    steps: &[Step],
-    bits: usize,
-    line: usize,
-) -> (Step, &'a [u8; LINE], &'a [u8; LINE]) {
-    let (group, step) = ((line >> steps.len().trailing_zeros()) * bits, steps[line & (steps.len() - 1)]);
-    (step, &packed[group + usize::from(step.low_line)], &packed[group + usize::from(step.high_line)])
-}
 
 #[inline(always)]
 fn extract<const W: usize, T: Output>(stored: &Stored, rows: &[u32], out: &mut [T]) {
@@ -311,7 +373,8 @@ fn extract<const W: usize, T: Output>(stored: &Stored, rows: &[u32], out: &mut [
     let (bits, base) = (stored.bits, stored.base);
     for (out, row) in out.iter_mut().zip(rows) {
         let byte = *row as usize * W;
-        let (step, low, high) = sources(packed, steps, bits, byte / LINE);
+        let (group, step) = (*row as usize / 1024 * bits, steps[byte / LINE % (8 * W)]);
+        let (low, high) = (&packed[group + usize::from(step.low_line)], &packed[group + usize::from(step.high_line)]);
         let offset = (step.word(low, high, byte % LINE / 8) >> (byte % 8 * 8)) & ones(8 * W);
         *out = T::of(base.wrapping_add_unsigned(offset));
     }

@@ -102,6 +102,14 @@ fn packed_and_narrowed_values_of_every_width() {
 }
 
 #[test]
+fn short_offsets_in_long_lanes_may_wrap() {
+    let (column, values) = packed(8, 9);
+    for base in [i64::MAX - 511, i64::MAX - 200, i64::MIN] {
+        check(&column.plus(base, 8, true), &|row| values[row].wrapping_add(base));
+    }
+}
+
+#[test]
 fn nested_encodings() {
     let (codes, values) = packed(1, 7);
     check(&Integers::sequence(9, 0), &|_| 9);
