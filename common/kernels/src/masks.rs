@@ -18,6 +18,9 @@ pub(crate) static POSITIONS: [[u16; 8]; 256] = {
     table
 };
 
+/// Spare positions after the last: any place for those of a word, and eight there.
+const WINDOW: usize = 64 + 8;
+
 /// A set bit for each of so many rows.
 pub fn full_words(rows: usize) -> Vec<u64> {
     let mut words = vec![u64::MAX; rows / 64 + 1];
@@ -38,29 +41,63 @@ pub fn count_bits(words: &[u64]) -> usize {
 /// The positions of the set bits, counted from `first`.
 pub fn positions(words: &[u64], first: u16) -> Vec<u16> {
     let count = count_bits(words);
-    let mut rows = vec![0; count + 8];
-    vectorized!(write_positions(words, first, &mut rows));
+    if count == 0 {
+        return Vec::new();
+    }
+    let mut rows = vec![0; count + WINDOW];
+    vectorized!(match count.div_ceil(words.len()) {
+        _ if count < words.len() / 8 => write_few::<1>(words, first, &mut rows),
+        0..=2 => write_few::<4>(words, first, &mut rows),
+        3..=5 => write_few::<8>(words, first, &mut rows),
+        _ => write_many(words, first, &mut rows),
+    });
     rows.truncate(count);
     rows
 }
 
+/// Finds `N` bits at a time, whether a word has them or not, so that most words take the same branches. With one at a time,
+/// most words should be empty, and are skipped.
 #[inline(always)]
-fn write_positions(words: &[u64], first: u16, rows: &mut [u16]) {
-    let mut done = 0;
+fn write_few<const N: usize>(words: &[u64], first: u16, rows: &mut [u16]) {
+    let mut done = 0_usize;
+    for (at, word) in words.iter().enumerate() {
+        if N == 1 && *word == 0 {
+            continue;
+        }
+        let (first, mut rest, mut next) = (first.wrapping_add((64 * at) as u16), *word, done);
+        loop {
+            for row in &mut rows[next..][..N] {
+                *row = first.wrapping_add(rest.trailing_zeros() as u16);
+                rest &= rest.wrapping_sub(1);
+            }
+            if rest == 0 {
+                break;
+            }
+            next += N;
+        }
+        done += word.count_ones() as usize;
+    }
+}
+
+#[inline(always)]
+fn write_many(words: &[u64], first: u16, rows: &mut [u16]) {
+    let mut done = 0_usize;
     for (at, word) in words.iter().enumerate() {
         if *word == 0 {
             continue;
         }
-        let mut first = first.wrapping_add((64 * at) as u16);
+        let (window, mut first, mut next) =
+            (&mut rows[done..][..WINDOW], first.wrapping_add((64 * at) as u16), 0_usize);
         for byte in word.to_le_bytes() {
             let mut eight = POSITIONS[usize::from(byte)];
             for row in &mut eight {
                 *row = row.wrapping_add(first);
             }
-            rows[done..done + 8].copy_from_slice(&eight);
-            done += byte.count_ones() as usize;
+            window[next % 64..][..8].copy_from_slice(&eight);
+            next += byte.count_ones() as usize;
             first = first.wrapping_add(8);
         }
+        done += next;
     }
 }
 
@@ -220,4 +257,22 @@ fn mark(rows: &[i64], words: &mut [u64], before: &mut [u32]) -> bool {
         count += word.count_ones();
     }
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dispatch::at_each_level;
+
+    #[test]
+    fn positions_are_found_at_any_density() {
+        for step in [1, 2, 9, 15, 40, 100, 3000, 50_000] {
+            // One word is full, whatever the others hold.
+            let rows: Vec<u16> = (0..60_000_u16).filter(|row| row.is_multiple_of(step) || row / 64 == 3).collect();
+            let mut words = vec![0_u64; 940];
+            rows.iter().for_each(|row| words[usize::from(row / 64)] |= 1 << (row % 64));
+            at_each_level(|| assert!(positions(&words, 7).into_iter().eq(rows.iter().map(|row| row + 7)), "{step}"));
+        }
+        assert!(positions(&[], 0).is_empty() && positions(&[0], 0).is_empty());
+    }
 }
