@@ -13,7 +13,7 @@ use crate::code_index::bounds;
 use crate::compact::compact;
 use crate::dispatch::vectorized;
 use crate::filter::{Comparison, Filter};
-use crate::lanes::{Bytes, Lanes, Output, Stored, append_wide, by_width, ones};
+use crate::lanes::{Bytes, Lanes, Output, Stored, append_wide, by_width, ones, with_tile};
 use crate::masks::{ListedMarks, Marks, count_bits, full_words, keep_nth, positions};
 
 pub(crate) const TILE: usize = 1024;
@@ -287,9 +287,10 @@ impl Integers {
             (Node::Runs { starts, values }, At::From(start)) => T::computed(out, &mut |out| {
                 let first = starts.rank(start);
                 let count = starts.rank(start + out.len() - 1) - first + 1;
-                let mut read = vec![0_i64; count + runs::PADDING];
-                values.read(At::From(first), &mut read[..count]);
-                runs::expand(&read, starts, start, out);
+                with_tile::<i64>(count + runs::PADDING, |read| {
+                    values.read(At::From(first), &mut read[..count]);
+                    runs::expand(read, starts, start, out);
+                });
             }),
             (Node::Runs { starts, values }, At::Rows(rows)) => {
                 let mut runs = rows.to_vec();
@@ -298,11 +299,10 @@ impl Integers {
                 });
                 values.read(At::Rows(&runs), out);
             }
-            (Node::Lookup { codes, values }, _) => {
-                let mut read = vec![0_i32; out.len()];
-                codes.read(at, &mut read);
-                look_up(&read, values, out);
-            }
+            (Node::Lookup { codes, values }, _) => with_tile::<i32>(out.len(), |read| {
+                codes.read(at, read);
+                look_up(read, values, out);
+            }),
             // Only the sign is extended, which the output has no room for.
             (Node::Added(inner, Addition { term: 0, mask, .. }), _)
                 if mask.count_ones() as usize >= 8 * size_of::<T>() =>
@@ -322,9 +322,10 @@ impl Integers {
                 at.update(out, |row, value| T::of(terms[row / 1024].wrapping_add(value.into())));
             }
             (Node::Parts { high, factor, low }, _) => high.read_and(at, out, &|out| {
-                let mut lows = vec![0_i64; out.len()];
-                low.read(at, &mut lows);
-                vectorized!(combine(out, *factor, &lows));
+                with_tile::<i64>(out.len(), |lows| {
+                    low.read(at, lows);
+                    vectorized!(combine(out, *factor, lows));
+                });
             }),
             (Node::ZigZag(inner), _) => inner.read_and(at, out, &|out| {
                 vectorized!(update(out, |value| (value.cast_unsigned() >> 1).cast_signed() ^ -(value & 1)));
@@ -349,11 +350,13 @@ impl Integers {
             Selection::Masked { words, .. } => (words, TILE),
             _ => (&[][..], rows.count().min(TILE)),
         };
-        let (mut tile, mut masks) = (vec![T::default(); room], words.chunks(TILE / 64));
-        rows.each_tile(&mut |at, len| {
-            self.read(at, &mut tile[..len]);
-            let kept = masks.next().map_or(len, |words| compact(tile.as_mut_slice(), len, words));
-            visit(&tile[..kept]);
+        let mut masks = words.chunks(TILE / 64);
+        with_tile::<T>(room, |tile| {
+            rows.each_tile(&mut |at, len| {
+                self.read(at, &mut tile[..len]);
+                let kept = masks.next().map_or(len, |words| compact(tile, len, words));
+                visit(&tile[..kept]);
+            });
         });
     }
 
@@ -424,13 +427,12 @@ impl Integers {
             Node::Lookup { codes, values } if values.len() <= len / 2 => {
                 codes.keep(rows, Filter::of_codes(&passing(values, filter)), words);
             }
-            _ => {
-                let mut tile = vec![0_i64; len.min(TILE)];
+            _ => with_tile::<i64>(len.min(TILE), |tile| {
                 live_tiles(len, TILE, words, |first, len, words| {
                     self.read(At::From(start + first), &mut tile[..len]);
                     filter.keep(Lanes::of(&tile[..len]), words);
                 });
-            }
+            }),
         }
     }
 
@@ -444,11 +446,13 @@ impl Integers {
             how.keep(&self.values(&left), &other.values(&right), &mut passing);
             return keep_nth(words, &passing);
         }
-        let (mut left, mut right) = (vec![0_i64; TILE], vec![0_i64; TILE]);
-        live_tiles(rows.len(), TILE, words, |first, len, words| {
-            self.read(At::From(rows.start + first), &mut left[..len]);
-            other.read(At::From(other_start + first), &mut right[..len]);
-            how.keep(&left[..len], &right[..len], words);
+        with_tile::<i64>(2 * TILE, |both| {
+            let (left, right) = both.split_at_mut(TILE);
+            live_tiles(rows.len(), TILE, words, |first, len, words| {
+                self.read(At::From(rows.start + first), &mut left[..len]);
+                other.read(At::From(other_start + first), &mut right[..len]);
+                how.keep(&left[..len], &right[..len], words);
+            });
         });
     }
 }

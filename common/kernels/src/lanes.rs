@@ -1,7 +1,8 @@
 //! Integers as unsigned little-endian offsets from a base: in whole bytes, or bit-packed in the FastLanes layout.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::sync::{Arc, OnceLock};
+use std::thread::LocalKey;
 
 use crate::dispatch::vectorized;
 
@@ -42,15 +43,42 @@ pub(crate) fn lane<const W: usize>(bytes: &[u8; W]) -> u64 {
 }
 
 /// A type that values are decoded to. It keeps their lowest bits.
-pub(crate) trait Output: Copy + Default + Into<i64> {
+pub(crate) trait Output: Copy + Default + Into<i64> + 'static {
     fn of(value: i64) -> Self;
+
+    /// The buffers of [`with_tile`].
+    fn spare() -> &'static LocalKey<RefCell<Vec<Vec<Self>>>>;
 
     /// Fills `out` by a computation that needs all 64 bits.
     fn computed(out: &mut [Self], compute: &mut dyn FnMut(&mut [i64])) {
-        let mut wide = vec![0; out.len()];
-        compute(&mut wide);
-        Lanes::of(&wide).widen(out);
+        with_tile::<i64>(out.len(), |wide| {
+            compute(wide);
+            Lanes::of(wide).widen(out);
+        });
     }
+}
+
+/// Lends about a tile of arbitrary values. Unlike a new buffer, it needs no clearing and is in the processor's cache.
+#[inline]
+pub(crate) fn with_tile<T: Output>(len: usize, work: impl FnOnce(&mut [T])) {
+    let mut tile = T::spare().with_borrow_mut(Vec::pop).unwrap_or_default();
+    if tile.len() < len {
+        tile.resize(len, T::default());
+    }
+    work(&mut tile[..len]);
+    T::spare().with_borrow_mut(|spare| spare.push(tile));
+}
+
+macro_rules! spare_tiles {
+    ($type:ty) => {
+        #[inline]
+        fn spare() -> &'static LocalKey<RefCell<Vec<Vec<Self>>>> {
+            thread_local! {
+                static SPARE: RefCell<Vec<Vec<$type>>> = const { RefCell::new(Vec::new()) };
+            }
+            &SPARE
+        }
+    };
 }
 
 macro_rules! narrow_outputs {
@@ -60,6 +88,8 @@ macro_rules! narrow_outputs {
             fn of(value: i64) -> Self {
                 value as Self
             }
+
+            spare_tiles!($type);
         }
     )*};
 }
@@ -70,6 +100,8 @@ impl Output for i64 {
     fn of(value: i64) -> Self {
         value
     }
+
+    spare_tiles!(i64);
 
     fn computed(out: &mut [Self], compute: &mut dyn FnMut(&mut [i64])) {
         compute(out);
