@@ -9,7 +9,7 @@ mod tests;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::code_index::bounds;
+use crate::code_index::{Values, bounds};
 use crate::compact::compact;
 use crate::dispatch::vectorized;
 use crate::filter::{Comparison, Filter};
@@ -363,7 +363,21 @@ impl Integers {
     append_as!(append_i8: i8, append_i16: i16, append_i32: i32, append_i64: i64);
 
     pub fn append_i128(&self, rows: &Selection<'_>, out: &mut Vec<i128>) {
-        self.tiles::<i64>(rows, &mut |tile| append_wide(tile, out));
+        match &*self.0 {
+            Node::Lookup { codes, values } if values.len() <= 256 && rows.count() >= TILE => {
+                let table = std::array::from_fn(|code| i128::from(values[code.min(values.len() - 1)]));
+                codes.append_entries(rows, &table, out);
+            }
+            Node::Stored(stored) if stored.fits_32_bits() => {
+                self.tiles::<i32>(rows, &mut |tile| append_wide(Values::Narrow(tile), out));
+            }
+            _ => self.tiles::<i64>(rows, &mut |tile| append_wide(Values::Wide(tile), out)),
+        }
+    }
+
+    /// Appends the entry of each code. A byte needs no bounds check in a full table.
+    fn append_entries<T: Copy>(&self, rows: &Selection<'_>, table: &[T; 256], out: &mut Vec<T>) {
+        self.tiles::<i16>(rows, &mut |codes| out.extend(codes.iter().map(move |code| table[*code as usize % 256])));
     }
 
     pub fn values(&self, rows: &Selection<'_>) -> Vec<i64> {
@@ -374,14 +388,10 @@ impl Integers {
 
     /// Appends the view of each code, from a dictionary that is not empty. A code beyond it gets any of its views.
     pub fn append_views(&self, rows: &Selection<'_>, views: &[u128], out: &mut Vec<u128>) {
-        // A byte needs no bounds check in a full table.
         if views.len() <= 256 && rows.count() >= TILE {
             let mut table = [views[0]; 256];
             table[..views.len()].copy_from_slice(views);
-            let table = &table;
-            return self.tiles::<i16>(rows, &mut |codes| {
-                out.extend(codes.iter().map(move |code| table[*code as usize % 256]))
-            });
+            return self.append_entries(rows, &table, out);
         }
         let last = views.len() - 1;
         self.tiles::<i32>(rows, &mut |codes| out.extend(codes.iter().map(move |code| views[last.min(*code as usize)])));

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::{Arc, OnceLock};
 use std::thread::LocalKey;
 
+use crate::code_index::Values;
 use crate::dispatch::vectorized;
 
 /// Shared bytes of any owner and alignment.
@@ -248,6 +249,11 @@ impl Stored {
         (*self.bytes).as_ref()
     }
 
+    /// Whether all values that it can hold fit an `i32`.
+    pub(crate) fn fits_32_bits(&self) -> bool {
+        i32::try_from(self.base).is_ok() && i32::try_from(i128::from(self.base) + i128::from(ones(self.bits))).is_ok()
+    }
+
     /// Of the lanes that it lends. Packed lanes of 8 bytes are halved if their offsets fit, and their values do not wrap.
     pub(crate) fn lent_width(&self) -> usize {
         let fits =
@@ -413,31 +419,51 @@ fn extract<const W: usize, T: Output>(stored: &Stored, rows: &[u32], out: &mut [
 }
 
 /// Appends the values with their signs extended.
-pub(crate) fn append_wide(values: &[i64], out: &mut Vec<i128>) {
+pub(crate) fn append_wide(values: Values<'_>, out: &mut Vec<i128>) {
     let before = out.len();
     #[cfg(target_arch = "x86_64")]
     if let Some(avx2) = crate::dispatch::avx2() {
-        append_wide_avx2(avx2, values.as_chunks::<4>().0, out);
+        append_wide_avx2(avx2, values, out);
     }
-    let rest = &values[out.len() - before..];
-    out.extend(rest.iter().map(|value| i128::from(*value)));
+    let done = out.len() - before;
+    match values {
+        Values::Narrow(values) => out.extend(values[done..].iter().map(|value| i128::from(*value))),
+        Values::Wide(values) => out.extend(values[done..].iter().map(|value| i128::from(*value))),
+    }
 }
 
 #[cfg(target_arch = "x86_64")]
 fearless_simd::kernel!(
+    /// Leaves out the values after the last four.
     #[expect(unsafe_code, reason = "the safe loop takes four times as many stores")]
-    fn append_wide_avx2(avx2: Avx2, values: &[[i64; 4]], out: &mut Vec<i128>) {
+    fn append_wide_avx2(avx2: Avx2, values: Values<'_>, out: &mut Vec<i128>) {
         use std::arch::x86_64::*;
 
-        out.reserve(4 * values.len());
-        let (len, spare) = (out.len() + 4 * values.len(), out.spare_capacity_mut().as_mut_ptr().cast::<__m256i>());
+        let count = match values {
+            Values::Narrow(values) => values.len() / 4 * 4,
+            Values::Wide(values) => values.len() / 4 * 4,
+        };
+        out.reserve(count);
+        let (len, spare) = (out.len() + count, out.spare_capacity_mut().as_mut_ptr().cast::<__m256i>());
         // SAFETY: each load covers one array. Its two stores fill four reserved values, before the length includes them.
         unsafe {
-            for (at, four) in values.iter().enumerate() {
-                let low = _mm256_permute4x64_epi64::<0xD8>(_mm256_loadu_si256(four.as_ptr().cast()));
+            let store = |at: usize, four: __m256i| {
+                let low = _mm256_permute4x64_epi64::<0xD8>(four);
                 let high = _mm256_cmpgt_epi64(_mm256_setzero_si256(), low);
                 _mm256_storeu_si256(spare.add(2 * at), _mm256_unpacklo_epi64(low, high));
                 _mm256_storeu_si256(spare.add(2 * at + 1), _mm256_unpackhi_epi64(low, high));
+            };
+            match values {
+                Values::Narrow(values) => {
+                    for (at, four) in values.as_chunks::<4>().0.iter().enumerate() {
+                        store(at, _mm256_cvtepi32_epi64(_mm_loadu_si128(four.as_ptr().cast())));
+                    }
+                }
+                Values::Wide(values) => {
+                    for (at, four) in values.as_chunks::<4>().0.iter().enumerate() {
+                        store(at, _mm256_loadu_si256(four.as_ptr().cast()));
+                    }
+                }
             }
             out.set_len(len);
         }

@@ -69,6 +69,9 @@ fn check(column: &Integers, value: &dyn Fn(usize) -> i64) {
                 column.append_i8(&rows, &mut bytes);
                 column.append_i16(&rows, &mut shorts);
                 column.append_i32(&rows, &mut ints);
+                let mut wide = Vec::new();
+                column.append_i128(&rows, &mut wide);
+                assert!(wide.into_iter().eq(all.iter().map(|value| i128::from(*value))));
                 let narrow = bytes.into_iter().zip(shorts).zip(ints);
                 assert!(narrow.eq(all.into_iter().map(|value| ((value as i8, value as i16), value as i32))));
             }
