@@ -95,9 +95,10 @@ fn length(view: u128) -> usize {
     view as u32 as usize
 }
 
+/// The product has the lowest bit of the length and the first byte in its nine highest bits.
 #[inline(always)]
 fn flag_slot(view: u128) -> usize {
-    usize::from((view >> 32) as u8) + length(view) % 2
+    ((view as u64).wrapping_mul((1 << 63) | (1 << 23)) >> 55) as usize
 }
 
 /// The bytes of a string that is not inline.
