@@ -230,13 +230,16 @@ fn insert(layout: &mut Layout, range: u64, codes: &[u64], rows: &mut [u32]) {
 
 #[inline(always)]
 fn look_up(layout: &Layout, codes: &[u64], found: &mut [u32]) {
+    // Through a vector, its address and length would be read again after each store.
     match layout {
         Layout::Direct(first) => {
+            let first = first.as_slice();
             for (found, code) in found.iter_mut().zip(codes) {
                 *found = clamped(first, *code);
             }
         }
         Layout::Ranked(words, first) => {
+            let (words, first) = (words.as_slice(), first.as_slice());
             for (found, code) in found.iter_mut().zip(codes) {
                 *found = rank(words, *code);
             }
@@ -248,6 +251,7 @@ fn look_up(layout: &Layout, codes: &[u64], found: &mut [u32]) {
         }
         Layout::Sparse { first, .. } if first.is_empty() => found.fill(NONE),
         Layout::Sparse { outer, words, first } => {
+            let (outer, words, first) = (outer.as_slice(), words.as_slice(), first.as_slice());
             for (found, code) in found.iter_mut().zip(codes) {
                 *found = rank(outer, code / 32);
             }
