@@ -121,7 +121,7 @@ pub(crate) fn fit(memory: u64) {
             thread::sleep(CHECK_EVERY);
             if let Some(resident) = check(0) {
                 POOL.give_way(POOL.idle_bytes() / DECAY_SHARE);
-                if retention.is_exceeded(resident, POOL.take_peak() as u64) {
+                if retention.is_exceeded(resident, POOL.take_peak() as u64, POOL.held_bytes() as u64) {
                     mi_collect(true);
                     retention.purged(resident, resident_bytes().unwrap_or(resident), POOL.held_bytes() as u64);
                 }
