@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// A read from the page cache costs about as much as keeping the chunk for this long.
-const READ_WORTH: u64 = 500_000_000;
+/// A read from the page cache pays for keeping the chunk this long. Scans of a large table cannot come so often.
+const READ_WORTH: u64 = 100_000_000;
 /// A chunk is hot once its reads have paid this far ahead. A burst of a few queries does not.
 const HOT_LEAD: u64 = 8 * READ_WORTH;
 
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn a_copy_earns_its_room_by_its_rate() {
-        assert_eq!([1, 100, 400, 500, 60_000].map(|millis| cheap_misses(Cost::Copy, millis)), [8, 9, 36, 100, 100]);
+        assert_eq!([1, 20, 80, 100, 60_000].map(|millis| cheap_misses(Cost::Copy, millis)), [8, 9, 36, 100, 100]);
         assert_eq!([Cost::Disk, Cost::Decoding, Cost::Remote].map(|cost| cheap_misses(cost, 60_000)), [1, 0, 0]);
     }
 
