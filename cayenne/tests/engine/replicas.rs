@@ -24,7 +24,7 @@ fn plain_table(dir: &Path) -> Partition {
     Partition::create(dir, identity(), numbers_schema(), small_files()).unwrap()
 }
 
-async fn align(from: &Partition, to: &Partition) -> cayenne::Result<()> {
+pub async fn align(from: &Partition, to: &Partition) -> cayenne::Result<()> {
     let mut alignment = to.begin_alignment()?;
     let pin = from.pin(Some(to.version()))?;
     let manifest = pin.export().await?;

@@ -24,7 +24,7 @@ use crate::failing_step::At;
 use crate::gate;
 use crate::harness::*;
 use crate::keyed::{by_id, publish_next, reopen};
-use crate::replicas::replicate;
+use crate::replicas::{align, replicate};
 use crate::scrub::{corrupt, path_of, repair_with, scrub};
 use crate::types::in_order;
 use crate::updates::with_values;
@@ -388,6 +388,8 @@ async fn random_histories_with_a_replica_and_time_travel() {
                     None
                 }
                 8 => {
+                    // A compaction that only the former primary has would make that one diverge.
+                    align(&primary, &replica).await.unwrap();
                     std::mem::swap(&mut primary, &mut replica);
                     None
                 }
