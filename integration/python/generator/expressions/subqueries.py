@@ -24,7 +24,7 @@ def exists(scope: Scope, kind: Kind) -> Expr | None:
     body = query.body
     if isinstance(body, Select) and query.is_plain and scope.chance(0.6):
         computed = body.items[0].value.has(Role.AGGREGATE) or body.group_by or body.having
-        query = query if computed else Query(replace(body, items=()))
+        query = query if computed or body.source is None else Query(replace(body, items=()))
     return condition(f"({scope.pick('EXISTS', 'NOT EXISTS')} ({{}}))", query)
 
 
