@@ -17,11 +17,7 @@ use datafusion::{
     },
 };
 
-use super::{
-    columns::Encoder,
-    short_keys::{self, ShortKeys},
-    strings::Dictionary,
-};
+use super::{columns::Encoder, strings::Dictionary};
 
 /// Each string column costs a lookup of its own. If the strings of a wider key rarely repeat, one lookup is faster.
 const MAX_COLUMNS_WITH_STRINGS: usize = 4;
@@ -107,7 +103,6 @@ impl Keys {
                     return Ok(KeyList::Arrays(vec![strings]));
                 }
                 keys.table.close();
-                keys.short_keys = None;
                 keys.encoders.iter_mut().filter_map(|encoder| encoder.dictionary.as_mut()).for_each(Dictionary::close);
                 KeyList::Encoded(keys)
             }
@@ -129,10 +124,6 @@ pub(super) struct EncodedKeys {
     /// Rows so far.
     rows: usize,
     insists: bool,
-    /// Built once a batch has added no group, and dropped when one does.
-    short_keys: Option<ShortKeys>,
-    /// The number of groups when building `short_keys` was last tried.
-    tried_at: usize,
 }
 
 impl EncodedKeys {
@@ -148,8 +139,6 @@ impl EncodedKeys {
             words,
             rows: 0,
             insists: false,
-            short_keys: None,
-            tried_at: 0,
         })
     }
 
@@ -167,8 +156,7 @@ impl EncodedKeys {
 
     fn size(&self) -> usize {
         let dictionaries = self.encoders.iter().filter_map(|encoder| encoder.dictionary.as_ref());
-        let short_keys = self.short_keys.as_ref().map_or(0, ShortKeys::size);
-        self.table.size() + dictionaries.map(Dictionary::size).sum::<usize>() + short_keys
+        self.table.size() + dictionaries.map(Dictionary::size).sum::<usize>()
     }
 
     /// The keys of all groups, if each is one long string. Grouping sets need their codes.
@@ -197,11 +185,6 @@ impl EncodedKeys {
         if !self.insists && self.has_too_many_strings() {
             return Ok(false);
         }
-        if self.short_keys.as_ref().is_some_and(|keys| keys.look_up(columns, groups)) {
-            self.rows += groups.len();
-            return Ok(true);
-        }
-        let known = self.len();
         for ((encoder, values), words) in self.encoders.iter_mut().zip(columns).zip(&mut self.words) {
             if !encoder.encode(values, words)? {
                 return Ok(false);
@@ -214,22 +197,7 @@ impl EncodedKeys {
             self.table.intern(&self.words, groups);
         }
         self.rows += groups.len();
-        if self.len() > known {
-            self.short_keys = None;
-        } else if self.tried_at < known && self.may_have_short_keys() {
-            self.short_keys = ShortKeys::of(&self.decode(0..known)?);
-            self.tried_at = known;
-        }
         Ok(true)
-    }
-
-    fn may_have_short_keys(&self) -> bool {
-        self.rows >= SAMPLE_ROWS
-            && self.len() <= short_keys::MAX_GROUPS
-            && self.encoders.len() <= short_keys::MAX_COLUMNS
-            && self.schema.fields().iter().all(|key| *key.data_type() == DataType::Utf8View)
-            // Decoding would copy long strings in vain.
-            && self.encoders.iter().filter_map(|encoder| encoder.dictionary.as_ref()).all(|all| all.text_bytes() == 0)
     }
 
     /// One key column of some groups.
@@ -325,45 +293,4 @@ fn gather(column: &ArrayRef, rows: &UInt32Array) -> Result<ArrayRef> {
         DataType::BinaryView => Arc::new(taken.as_binary_view().gc()),
         _ => ancho_semantics::functions::vectorized::views::compacted(&taken)?.unwrap_or(taken),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::HashMap;
-
-    use arrow::{array::StringViewArray, datatypes::Field};
-
-    use super::*;
-
-    #[test]
-    fn short_keys_keep_their_numbers_while_other_groups_appear() {
-        let texts = [Some("A"), Some(""), Some("abcd"), None, Some("abcde")];
-        for width in 1..=short_keys::MAX_COLUMNS {
-            let fields: Vec<Field> =
-                (0..width).map(|at| Field::new(at.to_string(), DataType::Utf8View, true)).collect();
-            let mut keys = EncodedKeys::new(&Arc::new(Schema::new(fields))).unwrap();
-            let (mut model, mut groups) = (HashMap::new(), Vec::new());
-            // The first column takes so many of the texts, and the others two.
-            for (distinct, is_short) in [(2, true), (3, true), (4, true), (3, true), (5, false), (2, false)] {
-                let text = |row: usize, at: usize| texts[if at == 0 { row / 16 % distinct } else { (row >> at) % 2 }];
-                let column = |at: usize| -> ArrayRef {
-                    Arc::new((0..SAMPLE_ROWS).map(|row| text(row, at)).collect::<StringViewArray>())
-                };
-                let columns: Vec<ArrayRef> = (0..width).map(column).collect();
-                for _ in 0..3 {
-                    assert!(keys.intern(&columns, &mut groups).unwrap());
-                    assert_eq!(groups.len(), SAMPLE_ROWS);
-                    for (row, group) in groups.iter().enumerate() {
-                        let key: Vec<Option<&str>> = (0..width).map(|at| text(row, at)).collect();
-                        assert_eq!(*model.entry(key).or_insert(*group), *group);
-                    }
-                    assert_eq!(keys.len(), model.len());
-                }
-                let mut numbers: Vec<usize> = model.values().copied().collect();
-                numbers.sort_unstable();
-                assert!(numbers.into_iter().eq(0..keys.len()));
-                assert_eq!(keys.short_keys.is_some(), is_short);
-            }
-        }
-    }
 }

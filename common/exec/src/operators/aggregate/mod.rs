@@ -3,7 +3,7 @@
 //! It uses the aggregates' own accumulators and state formats, so its steps can be mixed with DataFusion's.
 //!
 //! * `keys` numbers the groups. `columns` and `strings` encode each key column as 64-bit words, for the tables of
-//!   `ancho_kernels::groups`. `short_keys` finds a few known groups of short strings without that.
+//!   `ancho_kernels::groups`.
 //! * `program` compiles exact sums, averages and counts, and `sums` computes them together, also for `ungrouped`.
 //! * `row_count` is a `count(*)` alone.
 //! * `table` holds the groups with those sums and the other calls' accumulators.
@@ -20,7 +20,6 @@ mod program;
 mod reduction;
 mod row_count;
 mod sets;
-mod short_keys;
 #[cfg(test)]
 mod states_tests;
 mod stream;
