@@ -47,6 +47,7 @@ pub(crate) mod operands;
 pub mod operators;
 mod quotient;
 pub mod rule;
+mod set_operations;
 pub(crate) mod sign;
 #[doc(hidden)]
 pub mod steps;
@@ -63,11 +64,13 @@ use datafusion::{error::Result, logical_expr::LogicalPlan};
 /// # Errors
 /// The plan is not well typed.
 pub fn unify_numbers(plan: LogicalPlan) -> Result<LogicalPlan> {
-    operands::convert(plan, |values, usage| {
+    let convert = |values: &mut [operands::Operand<'_>], usage| {
         operands::cast_all(values, usage, |own, all, usage| {
             let of_times =
                 || crate::workarounds::time_units::target(own, all).filter(|_| usage != operands::Usage::Arithmetic);
             floats::target(own, all, usage).or_else(|| narrow_decimals::target(own, all, usage)).or_else(of_times)
         })
-    })
+    };
+    let computed = set_operations::computed_columns(&plan)?;
+    operands::convert_with(plan, convert, &|join| set_operations::widen_result(join, &computed))
 }

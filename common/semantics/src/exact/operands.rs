@@ -16,7 +16,7 @@ use datafusion::{
     },
     error::Result,
     logical_expr::{
-        Case, Expr, ExprSchemable, LogicalPlan, Projection, Subquery, Union, WindowFunctionDefinition, cast,
+        Case, Expr, ExprSchemable, Join, LogicalPlan, Projection, Subquery, Union, WindowFunctionDefinition, cast,
         expr::{InSubquery, SetComparison},
         type_coercion::{binary::type_union_coercion, other::get_coerce_type_for_case_expression},
         utils::merge_schema,
@@ -66,16 +66,24 @@ pub(super) type Target = fn(own: &DataType, all: &[DataType], usage: Usage) -> O
 /// Casts operands that meet, and tells whether it changed one.
 type Conversion = fn(&mut [Operand<'_>], Usage) -> bool;
 
+type InJoin<'a> = &'a dyn Fn(&mut Join) -> Result<bool>;
+
 /// The plan with operands cast as `target` says.
 pub(super) fn convert(plan: LogicalPlan, target: Conversion) -> Result<LogicalPlan> {
-    let mut converter =
-        Converter { target, types_changed: false, has_parameters: false, previous: Vec::new(), outer: Vec::new() };
+    convert_with(plan, target, &|_| Ok(false))
+}
+
+/// The same, but `in_join` may change the inputs of each join first. It returns whether it did.
+pub(super) fn convert_with(plan: LogicalPlan, target: Conversion, in_join: InJoin<'_>) -> Result<LogicalPlan> {
+    let (previous, outer) = (Vec::new(), Vec::new());
+    let mut converter = Converter { target, in_join, types_changed: false, has_parameters: false, previous, outer };
     tree_node::TreeNode::rewrite(plan, &mut converter).data()
 }
 
 /// Visits a node's inputs, then its subqueries, then the node: each after all that its types depend on.
-struct Converter {
+struct Converter<'a> {
     target: Conversion,
+    in_join: InJoin<'a>,
     types_changed: bool,
     /// Whether types may still change with the values of parameters.
     has_parameters: bool,
@@ -85,7 +93,7 @@ struct Converter {
     outer: Vec<Vec<DFSchemaRef>>,
 }
 
-impl TreeNodeRewriter for Converter {
+impl TreeNodeRewriter for Converter<'_> {
     type Node = LogicalPlan;
 
     fn f_down(&mut self, node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
@@ -115,7 +123,7 @@ impl TreeNodeRewriter for Converter {
     }
 }
 
-impl Converter {
+impl Converter<'_> {
     fn in_node(&mut self, node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         let schema = merge_schema(&node.inputs());
         let mut node = changed(node, |mut expr| {
@@ -124,6 +132,7 @@ impl Converter {
             Transformed::new_transformed(expr, converted || retyped)
         })?;
         if let LogicalPlan::Join(join) = &mut node.data {
+            node.transformed |= (self.in_join)(join)?;
             for (left, right) in &mut join.on {
                 let mut operands = [typed(left, join.left.schema()), typed(right, join.right.schema())];
                 if (self.target)(&mut operands, Usage::Comparison) {
@@ -157,7 +166,7 @@ impl Converter {
 }
 
 /// Whether type coercion may replace it by a type with more values.
-fn widens(data_type: &DataType) -> bool {
+pub(super) fn widens(data_type: &DataType) -> bool {
     data_type.is_numeric() || matches!(data_type, DataType::Date32 | DataType::Date64 | DataType::Timestamp(..))
 }
 
@@ -289,7 +298,7 @@ fn in_union(Union { inputs, schema }: Union, target: Conversion) -> Result<Trans
 }
 
 /// The plan with these expressions in place of its columns, under the same names.
-fn projected(input: Arc<LogicalPlan>, row: Vec<Expr>) -> Result<Arc<LogicalPlan>> {
+pub(super) fn projected(input: Arc<LogicalPlan>, row: Vec<Expr>) -> Result<Arc<LogicalPlan>> {
     if row.iter().all(|expr| matches!(expr, Expr::Column(_))) {
         return Ok(input);
     }
@@ -347,7 +356,7 @@ pub(super) fn element_type(data_type: &DataType) -> &DataType {
     }
 }
 
-fn with_element_type(data_type: &DataType, element: DataType) -> DataType {
+pub(super) fn with_element_type(data_type: &DataType, element: DataType) -> DataType {
     let retyped =
         |item: &Field, element| Arc::new(item.clone().with_data_type(with_element_type(item.data_type(), element)));
     match data_type {

@@ -1,0 +1,150 @@
+//! The result types of `INTERSECT` and `EXCEPT`. DataFusion plans them as joins, which have the types of the left input.
+//!
+//! Those hold every value, and released clients rely on them. So only a column that is computed with gets the common type.
+use std::{collections::HashSet, sync::Arc};
+
+use ancho_core::{
+    expressions::compares,
+    tree::{PlanTree, Tree},
+};
+use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, TimeUnit};
+use datafusion::{
+    common::{JoinType, NullEquality, tree_node::TreeNodeRecursion},
+    error::Result,
+    logical_expr::{Distinct, Expr, Join, LogicalPlan, cast, type_coercion::binary::type_union_coercion},
+};
+
+use super::{
+    narrow_decimals::widened,
+    operands::{element_type, projected, widens, with_element_type},
+};
+
+/// In a plan that was just bound, no other join has this form.
+fn is_set_operation(join: &Join) -> bool {
+    matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
+        && join.null_equality == NullEquality::NullEqualsNull
+        && join.left.schema().fields().len() == join.right.schema().fields().len()
+}
+
+/// The names of those columns of set operations whose values reach an expression that depends on their type.
+pub(super) fn computed_columns(plan: &LogicalPlan) -> Result<HashSet<String>> {
+    let (mut names, mut computed) = (HashSet::new(), HashSet::new());
+    let end = plan.apply_plans(|node| match node {
+        LogicalPlan::Join(join) if is_set_operation(join) => Ok(TreeNodeRecursion::Stop),
+        _ => Ok(TreeNodeRecursion::Continue),
+    })?;
+    if end != TreeNodeRecursion::Stop {
+        return Ok(computed);
+    }
+    plan.apply_plans(|node| {
+        let is_by_position = match node {
+            LogicalPlan::Join(join) if is_set_operation(join) => {
+                // Now, since the operators below may add the same names.
+                computed.extend(
+                    join.schema.fields().iter().map(|own| own.name().clone()).filter(|own| names.contains(own)),
+                );
+                true
+            }
+            LogicalPlan::RecursiveQuery(_) | LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => true,
+            _ => false,
+        };
+        for input in node.inputs().into_iter().filter(|_| is_by_position) {
+            for (own, source) in node.schema().fields().iter().zip(input.schema().fields()) {
+                if names.contains(own.name()) {
+                    names.insert(source.name().clone());
+                }
+            }
+        }
+        node.apply_expressions(|expr| expr.apply(|part| add_operands(part, &mut names)))
+    })?;
+    Ok(computed)
+}
+
+fn add_operands(expr: &Expr, names: &mut HashSet<String>) -> Result<TreeNodeRecursion> {
+    let is_computed = match expr {
+        Expr::Alias(alias) => names.contains(&alias.name),
+        Expr::BinaryExpr(pair) => !compares(pair.op),
+        Expr::Between(_) | Expr::GroupingSet(_) | Expr::InList(_) | Expr::InSubquery(_) => false,
+        Expr::IsNotNull(_) | Expr::IsNull(_) | Expr::SetComparison(_) => false,
+        _ => true,
+    };
+    if !is_computed {
+        return Ok(TreeNodeRecursion::Continue);
+    }
+    expr.apply_children(|operand| {
+        match operand {
+            Expr::Column(column) | Expr::OuterReferenceColumn(_, column) => _ = names.insert(column.name.clone()),
+            Expr::ScalarSubquery(query) => {
+                names.extend(query.subquery.schema().fields().iter().map(|own| own.name().clone()));
+            }
+            _ => {}
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })
+}
+
+/// If the join is a set operation, casts these columns of its left input to the types of both. Returns whether it did.
+pub(super) fn widen_result(join: &mut Join, computed: &HashSet<String>) -> Result<bool> {
+    if !is_set_operation(join) {
+        return Ok(false);
+    }
+    // Below `DISTINCT`, since a cast may make values equal.
+    let (rows, is_distinct) = match join.left.as_ref() {
+        LogicalPlan::Distinct(Distinct::All(rows)) => (rows, true),
+        _ => (&join.left, false),
+    };
+    let row = Vec::from_iter(rows.schema().iter().zip(join.right.schema().fields()).map(|(own, other)| {
+        let (column, is_computed, own) = (Expr::Column(own.into()), computed.contains(own.1.name()), own.1.data_type());
+        match result_type(own, other.data_type()).filter(|result| is_computed && result != own) {
+            Some(result) => cast(column, result),
+            None => column,
+        }
+    }));
+    if row.iter().all(|value| matches!(value, Expr::Column(_))) {
+        return Ok(false);
+    }
+    let rows = projected(Arc::clone(rows), row)?;
+    join.left = if is_distinct { Arc::new(LogicalPlan::Distinct(Distinct::All(rows))) } else { rows };
+    Ok(true)
+}
+
+/// As for a union, except that every value of `own` must fit. `None` keeps `own`.
+fn result_type(own: &DataType, other: &DataType) -> Option<DataType> {
+    if own == other {
+        return None;
+    }
+    if own.is_list() && other.is_list() {
+        let (mine, theirs) = (element_type(own), element_type(other));
+        return result_type(mine, theirs).filter(|_| !mine.is_null()).map(|element| with_element_type(own, element));
+    }
+    match (own, other) {
+        (DataType::Null, _) => Some(other.clone()).filter(widens),
+        (DataType::Date32, DataType::Timestamp(_, zone)) => {
+            Some(DataType::Timestamp(TimeUnit::Microsecond, zone.clone()))
+        }
+        (DataType::Timestamp(unit, None), DataType::Timestamp(_, zone)) => {
+            Some(DataType::Timestamp(*unit, zone.clone()))
+        }
+        _ if !own.is_numeric() || !other.is_numeric() => None,
+        _ if own.is_floating() && !other.is_floating() => None,
+        _ if own.is_decimal() && other.is_floating() => Some(DataType::Float64),
+        _ => with_room_for(own, type_union_coercion(&widened(own), &widened(other))?),
+    }
+}
+
+/// A decimal of the greatest precision gives up digits after the point, which only the other input has.
+fn with_room_for(own: &DataType, common: DataType) -> Option<DataType> {
+    let digits = match widened(own) {
+        DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale) => {
+            i16::from(precision) - i16::from(scale)
+        }
+        // A byte holds about 2.4 digits.
+        _ => i16::try_from((own.primitive_width()? * 5).div_ceil(2)).ok()?,
+    };
+    let room = |precision: u8| i8::try_from(i16::from(precision) - digits).ok();
+    Some(match common {
+        DataType::Decimal128(all @ DECIMAL128_MAX_PRECISION, scale) => DataType::Decimal128(all, scale.min(room(all)?)),
+        DataType::Decimal256(all @ DECIMAL256_MAX_PRECISION, scale) => DataType::Decimal256(all, scale.min(room(all)?)),
+        other => other,
+    })
+}
