@@ -25,9 +25,17 @@ pub(crate) enum Cost {
 pub(crate) struct Uses {
     missed_at: AtomicU64,
     paid_until: AtomicU64,
-    dense_reads: AtomicU64,
-    /// The bytes that the cache had missed at the last dense read.
-    dense_at: AtomicU64,
+    /// By the stored bytes that the cache has missed.
+    pub(super) dense: Streak,
+    /// By the bytes of text that scans have decoded.
+    pub(super) decoded: Streak,
+}
+
+/// Reads of most of a chunk's rows that followed each other closely, by a clock that counts bytes.
+#[derive(Debug, Default)]
+pub(super) struct Streak {
+    reads: AtomicU64,
+    read_at: AtomicU64,
 }
 
 impl Uses {
@@ -44,14 +52,15 @@ impl Uses {
         };
         (previous, is_cheap)
     }
+}
 
-    /// Notes a read of most rows, and returns how many came before. The count starts anew if the cache has missed more
-    /// than `horizon` bytes since the last.
-    pub(super) fn dense_read(&self, missed_bytes: u64, horizon: u64) -> u64 {
-        if missed_bytes.saturating_sub(self.dense_at.swap(missed_bytes, Relaxed)) > horizon {
-            self.dense_reads.store(0, Relaxed);
+impl Streak {
+    /// Notes a read, and returns how many came before. The count starts anew if the last is more than `horizon` ago.
+    pub(super) fn read(&self, now: u64, horizon: u64) -> u64 {
+        if now.saturating_sub(self.read_at.swap(now, Relaxed)) > horizon {
+            self.reads.store(0, Relaxed);
         }
-        self.dense_reads.fetch_add(1, Relaxed)
+        self.reads.fetch_add(1, Relaxed)
     }
 }
 
@@ -73,7 +82,7 @@ mod tests {
 
     #[test]
     fn dense_reads_count_while_they_are_within_the_horizon() {
-        let uses = Uses::default();
-        assert_eq!([500, 500, 600, 701, 710].map(|missed| uses.dense_read(missed, 100)), [0, 1, 2, 0, 1]);
+        let streak = Streak::default();
+        assert_eq!([500, 500, 600, 701, 710].map(|missed| streak.read(missed, 100)), [0, 1, 2, 0, 1]);
     }
 }

@@ -165,7 +165,9 @@ pub(crate) struct Segments {
     lent_bytes: AtomicU64,
     /// Of all chunks that were offered. It is a clock that stands still while the cache has what scans need.
     missed_bytes: AtomicU64,
-    /// Two reads of a chunk count towards expanding it if no more bytes were missed between them.
+    /// The same clock for text that was not in its expanded form.
+    decoded_bytes: AtomicU64,
+    /// Two reads of a chunk count towards expanding it if a clock has advanced by no more between them.
     horizon_bytes: u64,
     started: Instant,
     /// It has the keys of all shards, and is locked before any of them is written.
@@ -190,6 +192,7 @@ impl Segments {
             is_by_need: true,
             lent_bytes: AtomicU64::new(0),
             missed_bytes: AtomicU64::new(0),
+            decoded_bytes: AtomicU64::new(0),
             horizon_bytes: copy_bytes.clamp(limit_bytes / HORIZON_SHARE, limit_bytes),
             started: Instant::now(),
             ledger: Mutex::new(Ledger::new(limit_bytes, copy_bytes)),
@@ -257,7 +260,12 @@ impl Segments {
     /// Notes a read of most of a chunk's rows, and returns how many came before. Reads count together only if the cache
     /// could have kept a copy between them: what is too large to copy is too large to expand.
     pub(crate) fn dense_read(&self, uses: &Uses) -> u64 {
-        uses.dense_read(self.missed_bytes.load(Ordering::Relaxed), self.horizon_bytes)
+        uses.dense.read(self.missed_bytes.load(Ordering::Relaxed), self.horizon_bytes)
+    }
+
+    /// The same for a read that decodes so many bytes of text, which may be several times those stored.
+    pub(crate) fn text_read(&self, uses: &Uses, bytes: usize) -> u64 {
+        uses.decoded.read(self.decoded_bytes.fetch_add(bytes as u64, Ordering::Relaxed), self.horizon_bytes)
     }
 
     /// Whether an expanded chunk of this size may be put. Evicts idle pieces for it.
@@ -517,6 +525,15 @@ mod tests {
         assert_eq!((scan(&cache, &uses, 10..20), stored(&cache)), (0, 0));
         cache.lend(0);
         assert_eq!([(); 2].map(|()| scan(&cache, &uses, 10..20)), [0, 10]);
+    }
+
+    #[test]
+    fn scans_of_text_count_together_only_if_it_would_fit_as_a_copy() {
+        for (chunks, earlier) in [(10, [0, 1, 2]), (11, [0, 0, 0])] {
+            let (cache, uses) = (by_need(100, 10), histories(chunks));
+            let scan = |()| uses.iter().map(|uses| cache.text_read(uses, OVERHEAD)).max().unwrap();
+            assert_eq!([(); 3].map(scan), earlier);
+        }
     }
 
     #[test]

@@ -33,6 +33,7 @@ use crate::schema::adapt::adapt;
 use crate::schema::table_schema::relabel;
 
 /// A chunk is expanded once decoding it has cost about as much as the page faults of its expanded form will.
+/// Text that is too large for the cache's horizon waits as long as other chunks.
 const TEXT_READS_TO_EXPAND: u64 = 4;
 const READS_TO_EXPAND: u64 = 16;
 /// A chunk that takes more than so many times its stored bytes, with its dictionary, is no mere copy of them.
@@ -327,13 +328,14 @@ impl BlockFile {
     /// Caches a faster form of a chunk. Only repeated reads do, so that the first scans do no extra work.
     fn expand(&self, id: ChunkId, leaf: &Leaf, chunk: &Chunk) -> Result<Option<Arc<Chunk>>> {
         let cache = self.cache().segments();
-        let reads = if chunk.text_lengths().is_some() { TEXT_READS_TO_EXPAND } else { READS_TO_EXPAND };
-        let is_due = |earlier: u64| earlier > 0 && earlier.is_multiple_of(reads);
-        if matches!(self.scan.mode, Mode::Expanding | Mode::Balanced { .. })
-            && is_due(cache.dense_read(&leaf.uses))
-            && chunk
-                .expanded_bytes()
-                .is_some_and(|bytes| bytes <= self.scan.buffer_bytes * 4 && cache.make_spare_room(bytes))
+        let may_expand = matches!(self.scan.mode, Mode::Expanding | Mode::Balanced { .. });
+        let Some(bytes) = chunk.expanded_bytes().filter(|_| may_expand) else { return Ok(None) };
+        let is_due = |earlier: u64, reads: u64| earlier > 0 && earlier.is_multiple_of(reads);
+        let is_hot_text =
+            chunk.text_lengths().is_some() && is_due(cache.text_read(&leaf.uses, bytes), TEXT_READS_TO_EXPAND);
+        if (is_due(cache.dense_read(&leaf.uses), READS_TO_EXPAND) || is_hot_text)
+            && bytes <= self.scan.buffer_bytes * 4
+            && cache.make_spare_room(bytes)
             && let Some(expanded) = chunk.expanded()?.map(Arc::new)
         {
             cache.put_expanded(id, &expanded);
