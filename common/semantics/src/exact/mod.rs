@@ -47,7 +47,8 @@ pub(crate) mod operands;
 pub mod operators;
 mod quotient;
 pub mod rule;
-mod set_operations;
+#[doc(hidden)]
+pub mod set_operations;
 pub(crate) mod sign;
 #[doc(hidden)]
 pub mod steps;

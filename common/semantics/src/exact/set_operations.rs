@@ -1,7 +1,7 @@
 //! The result types of `INTERSECT` and `EXCEPT`. DataFusion plans them as joins, which have the types of the left input.
 //!
 //! Those hold every value, and released clients rely on them. So only a column that is computed with gets the common type.
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashSet, slice, sync::Arc};
 
 use ancho_core::{
     expressions::compares,
@@ -15,12 +15,13 @@ use datafusion::{
 };
 
 use super::{
+    floats,
     narrow_decimals::widened,
-    operands::{element_type, projected, widens, with_element_type},
+    operands::{Usage, element_type, projected, widens, with_element_type},
 };
 
-/// In a plan that was just bound, no other join has this form.
-fn is_set_operation(join: &Join) -> bool {
+/// Whether the join is an `INTERSECT` or an `EXCEPT`. In a plan that was just bound, no other has this form.
+pub fn is_set_operation(join: &Join) -> bool {
     matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
         && join.null_equality == NullEquality::NullEqualsNull
         && join.left.schema().fields().len() == join.right.schema().fields().len()
@@ -88,24 +89,44 @@ pub(super) fn widen_result(join: &mut Join, computed: &HashSet<String>) -> Resul
     if !is_set_operation(join) {
         return Ok(false);
     }
-    // Below `DISTINCT`, since a cast may make values equal.
-    let (rows, is_distinct) = match join.left.as_ref() {
-        LogicalPlan::Distinct(Distinct::All(rows)) => (rows, true),
-        _ => (&join.left, false),
+    let [left, right] = [&join.left, &join.right].map(|input| Arc::clone(input.schema()));
+    convert_left(join, &|index, column| {
+        let own = Some(left.field(index)).filter(|own| computed.contains(own.name()))?.data_type();
+        let result = result_type(own, right.field(index).data_type()).filter(|result| result != own)?;
+        Some(cast(column, result))
+    })
+}
+
+/// For a column's position and a reference to it, its new value, if any.
+pub type Conversion<'a> = &'a dyn Fn(usize, Expr) -> Option<Expr>;
+
+/// Converts columns of a branch, under the same names. Returns whether it changed one.
+///
+/// # Errors
+/// A new value is not well typed.
+pub fn convert_branch(branch: &mut Arc<LogicalPlan>, value: Conversion<'_>) -> Result<bool> {
+    let columns = branch.schema().columns().into_iter().map(Expr::Column).enumerate();
+    let row = columns.map(|(index, column)| value(index, column.clone()).unwrap_or(column)).collect();
+    let converted = projected(Arc::clone(branch), row)?;
+    let is_changed = !Arc::ptr_eq(branch, &converted);
+    *branch = converted;
+    Ok(is_changed)
+}
+
+/// The same for the left input of a set operation: below its `DISTINCT`, since a cast may make values equal.
+///
+/// # Errors
+/// A new value is not well typed.
+pub fn convert_left(join: &mut Join, value: Conversion<'_>) -> Result<bool> {
+    let LogicalPlan::Distinct(Distinct::All(rows)) = join.left.as_ref() else {
+        return convert_branch(&mut join.left, value);
     };
-    let row = Vec::from_iter(rows.schema().iter().zip(join.right.schema().fields()).map(|(own, other)| {
-        let (column, is_computed, own) = (Expr::Column(own.into()), computed.contains(own.1.name()), own.1.data_type());
-        match result_type(own, other.data_type()).filter(|result| is_computed && result != own) {
-            Some(result) => cast(column, result),
-            None => column,
-        }
-    }));
-    if row.iter().all(|value| matches!(value, Expr::Column(_))) {
-        return Ok(false);
+    let mut rows = Arc::clone(rows);
+    let is_changed = convert_branch(&mut rows, value)?;
+    if is_changed {
+        join.left = Arc::new(LogicalPlan::Distinct(Distinct::All(rows)));
     }
-    let rows = projected(Arc::clone(rows), row)?;
-    join.left = if is_distinct { Arc::new(LogicalPlan::Distinct(Distinct::All(rows))) } else { rows };
-    Ok(true)
+    Ok(is_changed)
 }
 
 /// As for a union, except that every value of `own` must fit. `None` keeps `own`.
@@ -127,13 +148,13 @@ fn result_type(own: &DataType, other: &DataType) -> Option<DataType> {
         }
         _ if !own.is_numeric() || !other.is_numeric() => None,
         _ if own.is_floating() && !other.is_floating() => None,
-        _ if own.is_decimal() && other.is_floating() => Some(DataType::Float64),
-        _ => with_room_for(own, type_union_coercion(&widened(own), &widened(other))?),
+        _ => floats::target(own, slice::from_ref(other), Usage::Common)
+            .or_else(|| with_room_for(own, type_union_coercion(&widened(own), &widened(other))?)),
     }
 }
 
 /// A decimal of the greatest precision gives up digits after the point, which only the other input has.
-fn with_room_for(own: &DataType, common: DataType) -> Option<DataType> {
+pub fn with_room_for(own: &DataType, common: DataType) -> Option<DataType> {
     let digits = match widened(own) {
         DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale) => {
             i16::from(precision) - i16::from(scale)

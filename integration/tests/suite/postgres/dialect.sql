@@ -62,6 +62,9 @@ SELECT max(s) FROM t GROUP BY GROUPING SETS ((r::numeric(4,1), s), (r::numeric(4
 SELECT avg(k), count(k::numeric(20,0)), sum(k::float), avg(d), sum(d::real), to_number('1,234.5', '9,999.9') FROM t WHERE k = 1
 SELECT -(day - ts), -(k - 3), -(d - 1) FROM t WHERE k = ANY (SELECT 1 EXCEPT SELECT v FROM t) AND k < ALL (SELECT 2 UNION SELECT b FROM t)
 SELECT NULL EXCEPT SELECT k FROM t
+SELECT 0.1::real AS a EXCEPT SELECT 0.1
+SELECT k + 16777215 AS a FROM t WHERE k < 3 EXCEPT SELECT r FROM t
+SELECT k FROM t INTERSECT SELECT d + 7.5 FROM t
 SELECT f::int, round(f), day - NULL FROM t GROUP BY 1, 2, 3 ORDER BY 1
 SELECT sum(d) OVER (), avg(d::numeric(10,2)) OVER (), avg(d) OVER (), count(d) OVER (), variance(k) OVER () FROM t
 SELECT sqrt(d) FROM t

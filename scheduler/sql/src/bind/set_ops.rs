@@ -2,13 +2,10 @@
 use std::collections::HashSet;
 
 use ancho_core::error::Condition;
-use ancho_semantics::exact::unify_numbers;
-use datafusion::{
-    common::NullEquality,
-    logical_expr::{
-        Distinct, Expr, LogicalPlan, LogicalPlanBuilder, lit,
-        sqlparser::ast::{SetExpr, SetOperator, SetQuantifier},
-    },
+use ancho_semantics::exact::{set_operations::is_set_operation, unify_numbers};
+use datafusion::logical_expr::{
+    Distinct, Expr, LogicalPlan, LogicalPlanBuilder, lit,
+    sqlparser::ast::{SetExpr, SetOperator, SetQuantifier},
 };
 
 use super::{
@@ -92,7 +89,7 @@ impl Binder<'_> {
     /// Set operations without `ALL` remove the rows of equal texts. This follows a chain of them, for equal `JSONB` values.
     fn distinct_by_value(&self, rows: Relation) -> Result<Relation> {
         let first = match &rows.plan {
-            LogicalPlan::Join(join) if join.null_equality == NullEquality::NullEqualsNull => join.left.as_ref(),
+            LogicalPlan::Join(join) if is_set_operation(join) => join.left.as_ref(),
             other => other,
         };
         if !matches!(first, LogicalPlan::Distinct(Distinct::All(_))) || !self.has_jsonb_key(&rows.plan, &rows.columns) {

@@ -4,12 +4,15 @@
 use std::sync::Arc;
 
 use ancho_core::{dialect::Declared, tree::Tree};
-use ancho_semantics::functions::postgresql::Function;
+use ancho_semantics::{
+    exact::set_operations::{convert_branch, convert_left, is_set_operation, with_room_for},
+    functions::postgresql::Function,
+};
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::{
-    common::{DFSchema, NullEquality, tree_node::Transformed},
+    common::{DFSchema, tree_node::Transformed},
     error::Result,
-    logical_expr::{Distinct, Expr as Planned, LogicalPlan, LogicalPlanBuilder, Projection, Union, Values, cast},
+    logical_expr::{Distinct, Expr as Planned, Join, LogicalPlan, LogicalPlanBuilder, Union, Values, cast},
 };
 
 use super::{
@@ -22,8 +25,7 @@ use crate::logical::text_types::declared;
 pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let is_passed = match &plan {
         LogicalPlan::Values(list) => return Ok(with_all_digits(list)?.map_or(Transformed::no(plan), Transformed::yes)),
-        // `INTERSECT` and `EXCEPT`.
-        LogicalPlan::Join(join) => join.null_equality == NullEquality::NullEqualsNull,
+        LogicalPlan::Join(join) => is_set_operation(join),
         LogicalPlan::Distinct(Distinct::All(_))
         | LogicalPlan::Limit(_)
         | LogicalPlan::Sort(_)
@@ -41,28 +43,39 @@ pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<Logic
     let shared = if has_chars { declared::of_columns(&typed.data) } else { Vec::new() };
     typed.transform_data(|plan| match plan {
         LogicalPlan::Union(mut union) => {
-            let is_changed = read_quoted_numbers(&mut union.inputs)? || is_changed;
-            let schemas: Vec<_> = union.inputs.iter().map(|input| Arc::clone(input.schema())).collect();
-            let (mut inputs, mut is_changed) = (Vec::new(), is_changed);
-            for input in union.inputs {
-                let input = with_common_types(Arc::unwrap_or_clone(input), &schemas, &shared)?;
-                is_changed |= input.transformed;
-                inputs.push(Arc::new(input.data));
+            let mut is_changed = read_quoted_numbers(&mut union.inputs)? || is_changed;
+            let schemas = Vec::from_iter(union.inputs.iter().map(|input| Arc::clone(input.schema())));
+            for (input, own) in union.inputs.iter_mut().zip(&schemas) {
+                let value = |index, column| with_common_type(column, index, own, &schemas, &shared, |_, to| Some(to));
+                is_changed |= convert_branch(input, &value)?;
             }
-            let union = if is_changed {
-                Union::try_new_with_loose_types(inputs)?
-            } else {
-                Union { inputs, schema: union.schema }
-            };
+            let union = if is_changed { Union::try_new_with_loose_types(union.inputs)? } else { union };
             Ok(Transformed::new_transformed(LogicalPlan::Union(union), is_changed))
         }
-        other => {
-            let plan = if is_changed { other.recompute_schema()? } else { other };
-            let LogicalPlan::Join(join) = &plan else { return Ok(Transformed::no(plan)) };
-            let schemas = [Arc::clone(join.left.schema()), Arc::clone(join.right.schema())];
-            with_common_types(plan, &schemas, &[])
+        mut other => {
+            let mut is_changed = is_changed;
+            if let LogicalPlan::Join(join) = &mut other {
+                is_changed |= type_inputs(join)?;
+            }
+            Ok(if is_changed { Transformed::yes(other.recompute_schema()?) } else { Transformed::no(other) })
         }
     })
+}
+
+/// Of an `INTERSECT` or an `EXCEPT`. Returns whether it changed one.
+fn type_inputs(join: &mut Join) -> Result<bool> {
+    let schemas = [&join.left, &join.right].map(|input| Arc::clone(input.schema()));
+    let [left, right] = &schemas;
+    let is_changed =
+        convert_left(join, &|index, column| match [left, right].map(|own| own.field(index).data_type()) {
+            // Unlike a union, the join would keep a NULL untyped.
+            [DataType::Null, other] if !other.is_null() => Some(cast(column, other.clone())),
+            _ => with_common_type(column, index, left, &schemas, &[], with_room_for),
+        })?;
+    // No result comes from the right, and only a float makes other numbers equal.
+    let to_float = |_: &DataType, to: DataType| Some(to).filter(DataType::is_floating);
+    let value = |index, column| with_common_type(column, index, right, &schemas, &[], to_float);
+    Ok(convert_branch(&mut join.right, &value)? || is_changed)
 }
 
 /// Returns whether it changed a branch.
@@ -70,12 +83,8 @@ fn read_quoted_numbers(branches: &mut [Arc<LogicalPlan>]) -> Result<bool> {
     let schemas = Vec::from_iter(branches.iter().map(|branch| Arc::clone(branch.schema())));
     let mut is_changed = false;
     for branch in branches {
-        let plan: &LogicalPlan = branch;
-        let read = with_columns(plan.clone(), &|index, _| quoted_numbers::in_branch(plan, index, &schemas))?;
-        if read.transformed {
-            *branch = Arc::new(read.data);
-            is_changed = true;
-        }
+        let plan = Arc::clone(branch);
+        is_changed |= convert_branch(branch, &|index, _| quoted_numbers::in_branch(&plan, index, &schemas))?;
     }
     Ok(is_changed)
 }
@@ -110,40 +119,25 @@ fn with_all_digits(list: &Values) -> Result<Option<LogicalPlan>> {
     LogicalPlanBuilder::values(rows)?.build().map(Some)
 }
 
-/// `shared`: for each column, the declared type that all branches have.
-fn with_common_types(
-    plan: LogicalPlan,
+/// A column of `branch`, if it must be converted. `shared`: for each column, the declared type that all branches have.
+/// `target` chooses a type, given the column's own and the common one.
+fn with_common_type(
+    column: Planned,
+    index: usize,
+    branch: &DFSchema,
     branches: &[Arc<DFSchema>],
     shared: &[Option<Declared>],
-) -> Result<Transformed<LogicalPlan>> {
-    let (schema, is_join) = (Arc::clone(plan.schema()), matches!(plan, LogicalPlan::Join(_)));
-    with_columns(plan, &|index, column| {
-        let (own, all) = (schema.field(index), || branches.iter().filter_map(|branch| branch.fields().get(index)));
-        // Otherwise one branch's padding would apply to all.
-        if matches!(Declared::of(own), Some(Declared::Char(_)))
-            && shared.get(index).is_none_or(Option::is_none)
-            && all().any(|other| Declared::of(other) != Declared::of(own))
-        {
-            return Some(Function::Text.call(vec![column]));
-        }
-        let types: Vec<DataType> = all().map(|field| field.data_type().clone()).collect();
-        let of_null = types.iter().find(|other| is_join && own.data_type().is_null() && !other.is_null());
-        promotion(&types)(own.data_type()).or(of_null.cloned()).map(|common| cast(column, common))
-    })
-}
-
-/// The plan with other values for some of its columns, under the same names.
-fn with_columns(
-    plan: LogicalPlan,
-    value: &dyn Fn(usize, Planned) -> Option<Planned>,
-) -> Result<Transformed<LogicalPlan>> {
-    let columns = plan.schema().columns().into_iter().enumerate();
-    let values = Vec::from_iter(columns.map(|(index, column)| match value(index, Planned::Column(column.clone())) {
-        Some(value) => value.alias_qualified(column.relation, column.name),
-        None => Planned::Column(column),
-    }));
-    if values.iter().all(|value| matches!(value, Planned::Column(_))) {
-        return Ok(Transformed::no(plan));
+    target: fn(&DataType, DataType) -> Option<DataType>,
+) -> Option<Planned> {
+    let (own, all) = (branch.field(index), || branches.iter().filter_map(|branch| branch.fields().get(index)));
+    // Otherwise one branch's padding would apply to all.
+    if matches!(Declared::of(own), Some(Declared::Char(_)))
+        && shared.get(index).is_none_or(Option::is_none)
+        && all().any(|other| Declared::of(other) != Declared::of(own))
+    {
+        return Some(Function::Text.call(vec![column]));
     }
-    Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(values, Arc::new(plan))?)))
+    let types: Vec<DataType> = all().map(|field| field.data_type().clone()).collect();
+    let own = own.data_type();
+    target(own, promotion(&types)(own)?).filter(|to| to != own).map(|to| cast(column, to))
 }

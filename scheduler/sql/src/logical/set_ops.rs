@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use ancho_core::tree::PlanTree;
-use ancho_semantics::workarounds::functions::row_number;
+use ancho_semantics::{exact::set_operations::is_set_operation, workarounds::functions::row_number};
 use datafusion::{
     common::{
-        Column, JoinType, NullEquality,
+        Column,
         tree_node::{Transformed, TransformedResult},
     },
     error::Result,
@@ -34,12 +34,9 @@ pub fn number(plan: LogicalPlan) -> Result<LogicalPlan> {
     .data()
 }
 
-/// Of the plans that come from the parser only set operations join NULL with NULL. Without ALL the left side is distinct;
-/// where it is so anyway, there are no copies.
+/// Without ALL the left side is distinct; where it is so anyway, there are no copies.
 fn counts_copies(join: &Join) -> bool {
-    matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
-        && join.null_equality == NullEquality::NullEqualsNull
-        && !matches!(join.left.as_ref(), LogicalPlan::Distinct(_))
+    is_set_operation(join) && !matches!(join.left.as_ref(), LogicalPlan::Distinct(_))
 }
 
 fn numbered(join: &Join) -> Result<LogicalPlan> {
