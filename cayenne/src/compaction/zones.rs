@@ -19,8 +19,9 @@ const MAX_FILES: usize = 32;
 /// A partition is judged by so many of its largest files, and as many of its newest.
 const TYPICAL_FILES: usize = 8;
 const MAX_COLUMNS: usize = 128;
-/// Rows are in the order of a column whose zones overlap at most so much.
-const ORDERED: f64 = 1.0 / 3.0;
+/// Rows are in the order of a column whose zones overlap at most so much. An ordered load of eight zones reaches 0.36
+/// if its streams take turns.
+const ORDERED: f64 = 0.4;
 
 /// The sampled zones of some columns.
 pub(super) struct Zones(Vec<(usize, Vec<Zone>)>);
@@ -82,4 +83,22 @@ pub(super) fn judged_columns(pin: &PinnedVersion) -> Vec<usize> {
         has_bounds(data_type) && is_sort_type(data_type) && is_dense
     };
     (0..schema.columns()).filter(is_judged).take(MAX_COLUMNS).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn order(bounds: [(i64, i64); 8]) -> Option<usize> {
+        let zone = |(min, max): (i64, i64)| Zone { file: 0, rows: 8.0, min: min.into(), max: max.into() };
+        Zones(vec![(3, bounds.map(zone).into())]).order()
+    }
+
+    #[test]
+    fn a_load_from_two_streams_is_ordered_and_two_values_are_no_order() {
+        // After the first stream's short last batch, each zone has parts of two batches.
+        assert_eq!(order([(8, 16), (24, 32), (40, 49), (0, 63), (2, 18), (18, 35), (35, 51), (51, 57)]), Some(3));
+        assert_eq!(order([(0, 0), (0, 0), (0, 0), (0, 0), (1, 1), (1, 1), (1, 1), (1, 1)]), None);
+        assert_eq!(order([(0, 63); 8]), None);
+    }
 }
