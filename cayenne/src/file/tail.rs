@@ -16,6 +16,7 @@ use vortex::file::OpenOptionsSessionExt;
 use super::late_timestamps::IntegerColumns;
 use super::new_file::check_content;
 use super::record::{FileRecord, Storage};
+use super::sizes::with_compact_nested;
 use super::writer::vortex_error;
 use crate::cache::segments::{Key, Piece};
 use crate::error::{Error, Result};
@@ -61,6 +62,7 @@ pub(super) fn encode_flat(
     let mut integers = IntegerColumns::default();
     integers.cover(rows);
     let stored = integers.convert(schema.to_stored(rows.clone())?)?;
+    let stored = with_compact_nested(stored).map_err(|source| Error::Arrow { action: "cannot copy rows", source })?;
     let bytes = flat_file::encode(stored, &integers.schema(&schema.stored)).map_err(failed)?;
     if bytes.len() as u64 > most {
         return Ok(None);

@@ -1,6 +1,9 @@
 //! Small writes without files of their own, and the cache that they and other reads come from.
 use std::sync::Arc;
 
+use arrow::array::{ArrayRef, RecordBatch, StringViewArray, StructArray};
+use arrow::buffer::Buffer;
+use arrow::datatypes::{DataType, Field};
 use cayenne::{InstallOptions, Partition, PartitionOptions, ReadCache, WriteMode};
 
 use crate::harness::*;
@@ -40,6 +43,23 @@ async fn the_tail_has_no_files_and_loses_nothing() {
     assert_eq!(ids(&partition, None).await, all);
     let metastore = rusqlite::Connection::open(dir.path().join("partition.db")).unwrap();
     assert_eq!(metastore.query_row("SELECT count(*) FROM tail", [], |row| row.get::<_, i64>(0)).unwrap(), 0);
+}
+
+#[tokio::test]
+async fn nested_strings_are_stored_without_their_unused_buffers() {
+    let (views, mut buffers, nulls) = StringViewArray::from(vec!["too long to be inlined", "a"]).into_parts();
+    buffers = buffers.iter().cloned().chain(std::iter::repeat_n(Buffer::from(b"unused"), 70_000)).collect();
+    let texts: ArrayRef = Arc::new(StringViewArray::new(views, buffers, nulls));
+    let structs = StructArray::from(vec![(Arc::new(Field::new("s", DataType::Utf8View, true)), texts)]);
+    let rows = [RecordBatch::try_from_iter([("st", Arc::new(structs) as ArrayRef)]).unwrap()];
+    for tail_bytes in [4096, 0] {
+        let dir = tempfile::tempdir().unwrap();
+        let partition = create(dir.path(), rows[0].schema());
+        let staged = stage_with(&partition, WriteMode::Append, &rows, tail_bytes).await.unwrap();
+        partition.publish(staged, 1).await.unwrap();
+        assert_eq!(read_version(&partition, None).await[0].column(0), rows[0].column(0));
+        assert!(partition.pin(None).unwrap().summary().bytes < 20_000);
+    }
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ancho_kernels::encode::strings::{Views, inlined_are_ascii};
-use arrow::array::{Array, ArrayRef, AsArray, GenericByteViewArray, RecordBatch, StringViewArray};
+use arrow::array::{Array, ArrayRef, AsArray, GenericByteViewArray, RecordBatch, StringViewArray, make_array};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
 use arrow::datatypes::{ByteViewType, DataType, FieldRef, Schema, SchemaRef};
 use arrow::error::ArrowError;
@@ -12,6 +12,8 @@ use arrow::error::ArrowError;
 const MIN_SHARING_ROWS: usize = 256;
 /// More text is not shared, so that the size of a batch stays a guide to the sizes of its slices.
 const MAX_SHARED_BYTES: usize = 2 << 20;
+/// Buffers that are shorter on average are merged.
+const MIN_BUFFER_BYTES: usize = 1 << 10;
 
 /// The column as the kernels take it.
 pub fn views(strings: &StringViewArray) -> Views<'_> {
@@ -60,9 +62,43 @@ pub fn compact_if(column: ArrayRef, pays: &dyn Fn(usize) -> bool) -> ArrayRef {
     }
 }
 
-/// A column of views whose buffers are no longer than its strings; `None` for other types.
+/// The column with views, also nested ones, that keep little more text alive than they refer to. `None` if it is so already.
+///
+/// Arrow's kernels pass on all buffers of their inputs, so each step may multiply the references to one buffer.
+///
+/// # Errors
+/// The column is not valid.
+pub fn compacted(column: &ArrayRef) -> Result<Option<ArrayRef>, ArrowError> {
+    match column.data_type() {
+        DataType::Utf8View | DataType::BinaryView => {
+            let held = held_bytes(column.as_ref());
+            let is_scattered = buffers(column.as_ref()).len() > 16 + held / MIN_BUFFER_BYTES;
+            let pays = |used| held - held / 8 > used || (is_scattered && used <= held);
+            let smaller = compact_if(Arc::clone(column), &pays);
+            Ok((!Arc::ptr_eq(&smaller, column)).then_some(smaller))
+        }
+        data_type if data_type.is_primitive() => Ok(None),
+        _ => {
+            let data = column.to_data();
+            let mut children = data.child_data().to_vec();
+            let mut changed = false;
+            for child in &mut children {
+                if let Some(smaller) = compacted(&make_array(child.clone()))? {
+                    *child = smaller.to_data();
+                    changed = true;
+                }
+            }
+            Ok(if changed { Some(make_array(data.into_builder().child_data(children).build()?)) } else { None })
+        }
+    }
+}
+
+/// A column of views whose buffers are no longer than its strings, or a nested one that was [`compacted`]; otherwise `None`.
 /// Buffers that are short enough stay, as those of a dictionary do, unless they are to be copied.
 pub fn compact(column: &ArrayRef, must_copy: &dyn Fn(&Buffer) -> bool) -> Option<ArrayRef> {
+    if column.data_type().is_nested() {
+        return compacted(column).ok().flatten();
+    }
     let shared = held_bytes(column.as_ref()).max(1)..=MAX_SHARED_BYTES;
     let small = compact_if(Arc::clone(column), &|used| column.len() < MIN_SHARING_ROWS || !shared.contains(&used));
     match small.data_type() {
@@ -124,8 +160,9 @@ pub fn checked(rows: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, Ar
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{BinaryViewArray, UInt32Array};
-    use arrow::compute::{max_string_view, min_string_view, take};
+    use arrow::array::{BinaryViewArray, ListArray, StructArray, UInt32Array};
+    use arrow::buffer::OffsetBuffer;
+    use arrow::compute::{concat, max_string_view, min_string_view, take};
     use arrow::datatypes::Field;
 
     use super::*;
@@ -157,6 +194,22 @@ mod tests {
             let compacted = compact(&column.slice(0, rows), &|_| true).unwrap();
             assert_eq!(&compacted, &column.slice(0, rows));
             assert_eq!(compacted.as_string_view().data_buffers()[0].len(), bytes);
+        }
+    }
+
+    #[test]
+    fn nested_views_drop_repeated_buffers() {
+        let texts: ArrayRef = Arc::new(StringViewArray::from_iter_values((0..100).map(|row| format!("{row:20}"))));
+        let field = Arc::new(Field::new("s", DataType::Utf8View, true));
+        let structs: ArrayRef = Arc::new(StructArray::from(vec![(Arc::clone(&field), Arc::clone(&texts))]));
+        let lists: ArrayRef = Arc::new(ListArray::new(field, OffsetBuffer::from_lengths([1; 100]), texts, None));
+        let held = |column: &ArrayRef| held_bytes(&make_array(column.to_data().child_data()[0].clone()));
+        for column in [structs, lists] {
+            assert!(compact(&column, &|_| false).is_none());
+            let rows = Vec::from_iter((0..100).map(|row| column.slice(row, 1)));
+            let joined = concat(&Vec::from_iter(rows.iter().map(AsRef::as_ref))).unwrap();
+            let small = compact(&joined, &|_| false).unwrap();
+            assert_eq!((held(&joined), held(&small), &small), (200_000, 2_000, &column));
         }
     }
 

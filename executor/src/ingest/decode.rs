@@ -65,7 +65,10 @@ fn strings_as_binary(decoder: &mut StreamDecoder, stream: &mut Buffer) -> Result
 
 /// Validating strings costs more than copying them, and the decoder has done it. These kernels do not repeat it.
 fn copied_column(column: &ArrayRef, must_copy: &dyn Fn(&Buffer) -> bool) -> Result<ArrayRef, ArrowError> {
-    if let Some(views) = string_views::compact(column, must_copy) {
+    // A nested column has more to copy than its strings, which its sender has compacted.
+    if !column.data_type().is_nested()
+        && let Some(views) = string_views::compact(column, must_copy)
+    {
         return Ok(views);
     }
     let data = column.to_data();

@@ -177,9 +177,8 @@ impl PartWriter {
         drop(permit);
         let TransactionSummary { mut own, mut whole } = finished.map_err(|e| fault(&partition, &doing, e))?;
         if has_updates && within.is_none() {
-            // The cluster state only adds bytes up, and has counted those of rows that were carried over.
-            let share = u128::from(whole.data.bytes) * u128::from(own.data.rows) / u128::from(whole.data.rows.max(1));
-            whole.data.bytes = share as u64;
+            // The cluster state only adds bytes up, and has counted those of the former files.
+            whole.data.bytes = own.data.bytes;
         }
         own.deleted_rows += deleted_keys;
         // What was written went to a directory that was put aside.

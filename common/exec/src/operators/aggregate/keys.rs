@@ -1,7 +1,7 @@
 //! Numbers the groups of an aggregate, from 0 without gaps.
 use std::{ops::Range, sync::Arc};
 
-use ancho_core::ipc::string_views::{allocated_bytes, compact_if, used_bytes};
+use ancho_core::ipc::string_views::{allocated_bytes, compact_if, compacted, used_bytes};
 use ancho_kernels::groups::WordTable;
 use arrow::{
     array::{Array, ArrayRef, AsArray, UInt32Array},
@@ -291,6 +291,6 @@ fn gather(column: &ArrayRef, rows: &UInt32Array) -> Result<ArrayRef> {
     Ok(match taken.data_type() {
         DataType::Utf8View => Arc::new(taken.as_string_view().gc()),
         DataType::BinaryView => Arc::new(taken.as_binary_view().gc()),
-        _ => ancho_semantics::functions::vectorized::views::compacted(&taken)?.unwrap_or(taken),
+        _ => compacted(&taken)?.unwrap_or(taken),
     })
 }

@@ -1,7 +1,7 @@
 //! Copies chosen rows of a join's inputs into a batch.
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
-use ancho_core::ipc::string_views::{allocated_bytes, buffers, compact_if};
+use ancho_core::ipc::string_views::{allocated_bytes, buffers, compact, compact_if};
 use arrow::{
     array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array},
     buffer::BooleanBuffer,
@@ -147,14 +147,18 @@ pub(super) fn holds(condition: &ArrayRef) -> Result<BooleanBuffer> {
     Ok(condition.nulls().map_or_else(|| condition.values().clone(), |nulls| condition.values() & nulls.inner()))
 }
 
-/// The same values, in new buffers if they are views that use less than half of theirs.
+/// The same values, in new buffers if they are views that use less than half of theirs, or nested ones with text to spare.
 pub(super) fn detached(array: ArrayRef) -> ArrayRef {
+    if array.data_type().is_nested() {
+        return compact(&array, &|_| false).unwrap_or(array);
+    }
     let allocated = allocated_bytes(array.as_ref());
     compact_if(array, &|used| allocated > 2 * used)
 }
 
 fn shared(array: ArrayRef) -> ArrayRef {
-    if allocated_bytes(array.as_ref()) <= SHARED_BYTES { array } else { detached(array) }
+    let is_small = !array.data_type().is_nested() && allocated_bytes(array.as_ref()) <= SHARED_BYTES;
+    if is_small { array } else { detached(array) }
 }
 
 #[cfg(test)]

@@ -16,7 +16,6 @@ use ancho_kernels::{
     groups::{StringTable, Strings},
     narrow::{narrow, widen},
 };
-use ancho_semantics::functions::vectorized::views::compacted;
 use arrow::{
     array::{
         Array, ArrayData, ArrayRef, AsArray, Int64Array, LargeBinaryArray, LargeStringArray, RecordBatch,
@@ -233,7 +232,7 @@ impl<'a> Reader<'a> {
         let codes = self.part()?;
         if codes.is_empty() {
             let column: ArrayRef = Arc::new(self.strings(nulls)?);
-            return Ok(compacted(&column)?.unwrap_or(column));
+            return Ok(string_views::compacted(&column)?.unwrap_or(column));
         }
         let codes = Int64Array::try_new(widened(codes, size_of::<i64>(), rows)?.into(), nulls)?;
         let column = take(&self.strings(None)?.gc(), &codes, None)?;

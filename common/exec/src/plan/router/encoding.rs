@@ -6,9 +6,9 @@ use ancho_core::{
     ipc::string_views,
 };
 use arrow::{
-    array::{Array, ArrayRef, RecordBatch},
+    array::{Array, ArrayRef, RecordBatch, UInt64Array},
     buffer::Buffer,
-    compute::concat_batches,
+    compute::{concat_batches, take_record_batch},
     error::ArrowError,
     ipc::{
         CompressionType,
@@ -48,9 +48,12 @@ pub(super) fn encode(batches: &[RecordBatch], between_hosts: bool) -> Result<Vec
     while let Some(batch) = pending.pop() {
         let bytes = ipc_stream(std::slice::from_ref(&batch), between_hosts)?;
         if bytes.len() > MAX_MESSAGE && batch.num_rows() > 1 {
-            let half = batch.num_rows() / 2;
-            pending.push(batch.slice(half, batch.num_rows() - half));
-            pending.push(batch.slice(0, half));
+            // A slice would keep all strings of views.
+            let rows = batch.num_rows() as u64;
+            for half in [rows / 2..rows, 0..rows / 2] {
+                let half = take_record_batch(&batch, &UInt64Array::from_iter_values(half)).map_err(failed)?;
+                pending.push(own_texts(&half, false)?);
+            }
         } else {
             out.push((batch.num_rows(), bytes));
         }
@@ -104,8 +107,8 @@ fn failed(error: ArrowError) -> Error {
 #[cfg(test)]
 mod tests {
     use arrow::{
-        array::{Int64Array, StringViewArray, UInt32Array},
-        compute::take_record_batch,
+        array::{Int64Array, ListArray, StringViewArray, UInt32Array},
+        buffer::OffsetBuffer,
         datatypes::{DataType, Field, Schema},
     };
 
@@ -126,6 +129,16 @@ mod tests {
         let (shared, compact) = (messages(&part), messages(&own));
         assert_eq!((compact[0].0, shared[0].0), (3, 3));
         assert!(compact[0].1.len() * 10 < shared[0].1.len(), "{} of {}", compact[0].1.len(), shared[0].1.len());
+    }
+
+    #[test]
+    fn halves_of_a_large_batch_take_only_their_nested_texts_along() {
+        let texts = StringViewArray::from_iter_values(["a", "b", "c", "d"].map(|text| text.repeat(9 << 20)));
+        let item = Arc::new(Field::new("item", DataType::Utf8View, true));
+        let lists = ListArray::new(item, OffsetBuffer::from_lengths([1; 4]), Arc::new(texts), None);
+        let batch = RecordBatch::try_from_iter([("l", Arc::new(lists) as ArrayRef)]).unwrap();
+        let messages = encode(&[batch], false).unwrap();
+        assert_eq!(Vec::from_iter(messages.iter().map(|(rows, bytes)| (*rows, bytes.len() >> 20))), [(2, 18); 2]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
+    ipc::string_views,
     schema,
 };
 use ancho_proto::v1;
@@ -145,7 +146,7 @@ pub(crate) fn to_ipc(batch: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
     let compact = |column: &ArrayRef| match column.data_type() {
         DataType::Utf8View => Arc::new(column.as_string_view().gc()) as ArrayRef,
         DataType::BinaryView => Arc::new(column.as_binary_view().gc()) as ArrayRef,
-        _ => Arc::clone(column),
+        _ => string_views::compact(column, &|_| false).unwrap_or_else(|| Arc::clone(column)),
     };
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows())).with_match_field_names(false);
     let columns = batch.columns().iter().map(compact).collect();

@@ -69,6 +69,10 @@ fn gains(method: Method, call: &AggregateFunction, value: &DataType, groups: &[E
         // Its own accumulator ignores `DISTINCT`.
         Method::Distinct if call.func.name() == "approx_percentile_cont" => true,
         Method::Extreme if value.is_nested() => true,
+        // Its own accumulator charges each value for all strings of its batch.
+        Method::CountDistinct if value.is_nested() && call.func.name() == "count" => {
+            is_distinct && call.params.args.len() == 1
+        }
         _ if !is_grouped => false,
         Method::Extreme => matches!(value, Boolean | FixedSizeBinary(_) | Interval(_)),
         // For these types it is exact.
