@@ -370,7 +370,9 @@ pub enum Error {
     #[error("{place}: its rows would take more than the {limit} bytes of memory that it may have; nothing was written")]
     MemoryBound { place: Arc<Place>, limit: u64 },
     /// The memory pool has no room for another file.
-    #[error("{place}: writing a file needs {bytes} bytes of memory: {source}; retry when other work is done")]
+    #[error(
+        "{place}: writing a file needs {bytes} bytes of memory: {source}; retry when other work is done, or with more memory"
+    )]
     OutOfMemory {
         place: Arc<Place>,
         /// How many bytes were asked for.

@@ -13,6 +13,8 @@ use crate::error::{Error, Place, Result};
 
 /// What a file needs for each column to be begun: the block that is filled.
 const BYTES_PER_COLUMN: usize = 1 << 20;
+/// The same beside its rows, if they are known to be few.
+const EMPTY_BYTES_PER_COLUMN: usize = 32 << 10;
 /// What it comes to hold at most: also the block that is compressed, and 4 MiB of compressed ones that are written together.
 const MOST_BYTES_PER_COLUMN: usize = 6 << 20;
 
@@ -50,7 +52,10 @@ pub(super) fn with_own_booleans(batch: RecordBatch) -> std::result::Result<Recor
 /// # Errors
 /// [`Error::OutOfMemory`] when the pool has not as much.
 pub(crate) fn reserve(pool: &Arc<dyn MemoryPool>, place: &Arc<Place>, schema: &Schema) -> Result<MemoryReservation> {
-    let bytes = columns(schema).saturating_mul(BYTES_PER_COLUMN);
+    reserve_bytes(pool, place, columns(schema).saturating_mul(BYTES_PER_COLUMN))
+}
+
+fn reserve_bytes(pool: &Arc<dyn MemoryPool>, place: &Arc<Place>, bytes: usize) -> Result<MemoryReservation> {
     let reservation = MemoryConsumer::new("cayenne writer").register(pool);
     match reservation.try_grow(bytes) {
         Ok(()) => Ok(reservation),
@@ -66,9 +71,12 @@ pub(crate) fn reserve_rewriting(
     schema: &Schema,
     rows: u64,
 ) -> Result<MemoryReservation> {
-    let reservation = reserve(pool, place, schema)?;
-    let row = row_bytes(schema, None);
-    let held = (rows as usize).saturating_mul(row).min(columns(schema) * MOST_BYTES_PER_COLUMN + row * SPLIT_ROWS);
+    let (row, columns) = (row_bytes(schema, None), columns(schema));
+    let raw = (rows as usize).saturating_mul(row);
+    // Few rows fill no block, and a wide table's small files must be merged with little memory too.
+    let least = raw.saturating_add(columns * EMPTY_BYTES_PER_COLUMN).min(columns * BYTES_PER_COLUMN);
+    let reservation = reserve_bytes(pool, place, least)?;
+    let held = raw.min(columns * MOST_BYTES_PER_COLUMN + row * SPLIT_ROWS);
     reservation.resize(held.min(limit(pool.as_ref()) / 4).max(reservation.size()));
     Ok(reservation)
 }

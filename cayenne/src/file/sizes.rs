@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ancho_types::string_views::compacted;
 use arrow::array::{ArrayRef, AsArray, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Schema};
@@ -50,6 +51,20 @@ pub(crate) fn detached(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
     Ok(match copy.data_type() {
         DataType::Utf8View => Arc::new(copy.as_string_view().gc()),
         DataType::BinaryView => Arc::new(copy.as_binary_view().gc()),
-        _ => copy,
+        _ => compacted(&copy)?.unwrap_or(copy),
     })
+}
+
+/// A segment gets all buffers of nested views, and can have only 65,535.
+pub(super) fn with_compact_nested(batch: RecordBatch) -> Result<RecordBatch, ArrowError> {
+    if !batch.columns().iter().any(|column| column.data_type().is_nested()) {
+        return Ok(batch);
+    }
+    let mut columns = batch.columns().to_vec();
+    for column in columns.iter_mut().filter(|column| column.data_type().is_nested()) {
+        if let Some(smaller) = compacted(column)? {
+            *column = smaller;
+        }
+    }
+    RecordBatch::try_new(batch.schema(), columns)
 }

@@ -27,7 +27,7 @@ use super::statistics::StatisticsBuilder;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::file::context::FileContext;
-use crate::file::sizes::slice_bytes;
+use crate::file::sizes::{slice_bytes, with_compact_nested};
 use crate::format::hash::FileHasher;
 use crate::format::layout;
 use crate::format::session::{
@@ -266,7 +266,8 @@ pub(super) fn to_vortex(
 ) -> Result<ArrayRef> {
     let batch = integers.convert(schema.to_stored(batch)?)?;
     let batch = encoder_memory::with_own_booleans(batch)
-        .map_err(|source| Error::Arrow { action: "cannot copy Booleans", source })?;
+        .and_then(with_compact_nested)
+        .map_err(|source| Error::Arrow { action: "cannot copy rows", source })?;
     write_session()
         .arrow()
         .from_arrow_record_batch(batch, &integers.schema(&schema.stored))

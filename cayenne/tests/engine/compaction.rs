@@ -556,3 +556,18 @@ async fn a_little_more_than_the_pool_holds_is_sorted_all_the_same() {
         assert_eq!(resources.memory_pool().reserved(), 0, "{what}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn few_rows_of_many_columns_are_merged_with_little_memory() {
+    let dir = TempDir::new().unwrap();
+    let row = |id: i64| {
+        let column = |at: usize| (format!("c{at}"), Arc::new(Int64Array::from(vec![id])) as ArrayRef);
+        RecordBatch::try_from_iter((0..20).map(column)).unwrap()
+    };
+    let partition = create(dir.path(), row(0).schema());
+    for id in 0..3 {
+        put(&partition, WriteMode::Append, &[row(id)]).await;
+    }
+    let report = partition.compact_all(&CompactionResources::new(4 << 20, None).unwrap()).await.unwrap();
+    assert_eq!((report.files_in, report.files_out, ids(&partition, None).await), (3, 1, vec![0, 1, 2]));
+}
