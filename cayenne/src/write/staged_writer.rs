@@ -369,6 +369,7 @@ impl StagedWriter {
         let mut own = staged.summary.clone();
         let has_updates = updates.is_some();
         if let Some(updates) = updates {
+            own.data.bytes -= updates.replaced_bytes(&staged);
             if !updates.settle(&mut staged, keys.as_mut(), within.is_some()) {
                 return Err(Error::WriterBroken { place: Arc::clone(&partition.inner.place), write_id });
             }

@@ -439,3 +439,17 @@ async fn the_stored_fixture_opens() {
     check(&newest(&partition), &Update::of_a_tenth(0).after(&first_rows()), "the fixture").await;
     check_files(&partition, "the fixture").await;
 }
+
+#[tokio::test]
+async fn an_update_counts_only_the_bytes_that_it_adds() {
+    let dir = TempDir::new().unwrap();
+    let partition = table(dir.path()).await;
+    let mut writer = begin(&partition);
+    for named in row_ids(&newest(&partition), |_| true).await {
+        let values = first_column(std::slice::from_ref(&named)).into_iter().map(|id| value(id, 99));
+        writer.update_rows(&with_values(&named, "c0", Arc::new(Int64Array::from_iter_values(values))), true).unwrap();
+    }
+    let added = writer.finish_update(None).await.unwrap().own.data.bytes;
+    let loaded = newest(&partition).summary().bytes;
+    assert!((loaded / 32..loaded / 4).contains(&added), "{added} bytes beside {loaded}");
+}

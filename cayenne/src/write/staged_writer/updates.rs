@@ -89,6 +89,7 @@ struct Waiting {
 struct Derived {
     id: Uuid,
     former: Uuid,
+    former_bytes: u64,
     /// The rows that were not updated.
     hidden: RoaringTreemap,
 }
@@ -159,6 +160,12 @@ impl Updates {
         if is_last { self.waiting.keys().next().copied() } else { self.ready.first().copied() }
     }
 
+    /// The bytes of derived files that only take the place of those of their former files.
+    pub(super) fn replaced_bytes(&self, staged: &Staged) -> u64 {
+        let former = BTreeMap::from_iter(self.derived.iter().map(|derived| (derived.id, derived.former_bytes)));
+        staged.files.iter().filter_map(|file| Some(file.summary.bytes.min(*former.get(&file.id)?))).sum()
+    }
+
     /// Hides the rows of derived files that were not updated. False if the write has other rows or deletes keys, or has lost
     /// rows by a failure.
     pub(super) fn settle(self, staged: &mut Staged, keys: Option<&mut KeyedRows>, in_transaction: bool) -> bool {
@@ -173,7 +180,7 @@ impl Updates {
             }
         }
         let mut all = Deletes::new();
-        for Derived { id, former, hidden } in self.derived {
+        for Derived { id, former, hidden, .. } in self.derived {
             if !hidden.is_empty() {
                 all.insert(id, DeletionVector::new(hidden));
             }
@@ -328,7 +335,9 @@ impl StagedWriter {
             // Only with all values at once.
             derives = derives && waiting.pieces.is_empty();
             if derives && let Some(id) = self.derive(&waiting, encoded.clone(), (assigned.clone(), &columns)).await? {
-                let derived = Derived { id, former: waiting.file().id, hidden: all_rows(waiting.file()) - positions };
+                let former = waiting.file();
+                let hidden = all_rows(former) - positions;
+                let derived = Derived { id, former: former.id, former_bytes: former.summary.bytes, hidden };
                 if let Some(updates) = &mut self.updates {
                     updates.derived.push(derived);
                 }
@@ -384,7 +393,7 @@ impl StagedWriter {
     }
 
     /// As [`finish_within`](Self::finish_within), or as [`finish`](Self::finish) without a transaction. The write's own summary
-    /// counts the rows that came, and not those that it carries over.
+    /// counts the rows that came, and not those that it carries over. Of a derived file it counts the bytes by which that has grown.
     ///
     /// # Errors
     /// As these.
