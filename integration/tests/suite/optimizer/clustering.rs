@@ -159,6 +159,12 @@ fn a_table_takes_on_the_order_of_its_filters_beside_a_transaction() {
         })
         .await?;
         ensure!(found[..4] == ["t", "sensor", "id", "1"] && found[4].contains("scans filtered on sensor"), "{found:?}");
+        // An executor that answers late is left out.
+        wait_until("the advice to know the order", Duration::from_secs(60), || async {
+            let found = advice(&client, "t", "cluster_by, statement, note").await?;
+            Ok((found[..2] == ["sensor", "NULL"] && found[2].contains("system.reorders")).then_some(()))
+        })
+        .await?;
         wait_until("zones to be skipped", Duration::from_secs(60), || async {
             Ok((pruned_zones(&client, hot).await? >= 5).then_some(()))
         })

@@ -1,17 +1,22 @@
 //! `system.clustering_advice`. The counts behind it are in the schedulers' memory, so a scan gets them from its session.
 use std::{fmt, sync::Arc};
 
+use ancho_common::plan::layout_calls::Reorder;
 use ancho_control::state::{ClusterState, Table};
 use arrow::{
     array::RecordBatch,
     datatypes::{DataType, SchemaRef},
 };
-use datafusion::{datasource::TableProvider, error::Result};
-use futures::future::BoxFuture;
+use datafusion::{datasource::TableProvider, error::Result, prelude::SessionConfig};
+use futures::future::{BoxFuture, FutureExt, OptionFuture, join};
 
-use super::arrays::{self, numbers, optional_texts, texts};
+use super::{
+    arrays::{self, numbers, optional_texts, texts},
+    live,
+    reorders::ReorderReports,
+};
 use crate::clustering::{
-    advice::{Advice, advise},
+    advice::{Advice, advise_after},
     counts::Observed,
 };
 
@@ -48,13 +53,19 @@ impl fmt::Debug for ObservedFilters {
 /// Has a row for each table that was scanned. `state` is the part that the user may see.
 pub(super) fn table(state: &ClusterState) -> Arc<dyn TableProvider> {
     let tables: Vec<Arc<Table>> = state.listed().cloned().collect();
-    super::live::table(schema(), |fetch: &ObservedFilters| (fetch.0)(), move |counts: Observed| rows(&tables, &counts))
+    live::of_session(schema(), Box::new(fetch), move |(counts, reorders)| rows(&tables, &counts, &reorders))
 }
 
-fn rows(tables: &[Arc<Table>], observed: &Observed) -> Result<RecordBatch> {
+fn fetch(session: &SessionConfig) -> Option<BoxFuture<'static, (Observed, Vec<Reorder>)>> {
+    let counts = session.get_extension::<ObservedFilters>()?;
+    let reorders = OptionFuture::from(session.get_extension::<ReorderReports>().map(|reports| (reports.0)()));
+    Some(join((counts.0)(), reorders.map(Option::unwrap_or_default)).boxed())
+}
+
+fn rows(tables: &[Arc<Table>], observed: &Observed, reorders: &[Reorder]) -> Result<RecordBatch> {
     let counted = tables.iter().filter_map(|table| Some((table.as_ref(), observed.get(&table.id)?)));
     let all: Vec<(&Table, u64, Advice)> =
-        counted.map(|(table, counts)| (table, counts.scans, advise(table, counts))).collect();
+        counted.map(|(table, counts)| (table, counts.scans, advise_after(table, counts, reorders))).collect();
     let list = |items: Vec<String>| (!items.is_empty()).then(|| items.join(", "));
     let filtered = |advice: &Advice| advice.filtered.iter().map(|(name, count)| format!("{name} ({count})")).collect();
     let columns = vec![

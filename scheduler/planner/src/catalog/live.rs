@@ -9,34 +9,44 @@ use datafusion::{
     error::Result,
     logical_expr::{Expr, TableType},
     physical_plan::ExecutionPlan,
+    prelude::SessionConfig,
 };
 use futures::future::BoxFuture;
 
-type Fetch<E, T> = fn(&E) -> BoxFuture<'static, T>;
+type Fetch<T> = Box<dyn Fn(&SessionConfig) -> Option<BoxFuture<'static, T>> + Send + Sync>;
 
 /// The table of what `fetch` gets. In a session without the extension it is empty.
 pub(super) fn table<E: Send + Sync + 'static, T: Send + 'static>(
     schema: SchemaRef,
-    fetch: Fetch<E, T>,
+    fetch: fn(&E) -> BoxFuture<'static, T>,
+    rows: impl Fn(T) -> Result<RecordBatch> + Send + Sync + 'static,
+) -> Arc<dyn TableProvider> {
+    of_session(schema, Box::new(move |session| Some(fetch(session.get_extension::<E>()?.as_ref()))), rows)
+}
+
+/// The same for a table that needs several extensions.
+pub(super) fn of_session<T: Send + 'static>(
+    schema: SchemaRef,
+    fetch: Fetch<T>,
     rows: impl Fn(T) -> Result<RecordBatch> + Send + Sync + 'static,
 ) -> Arc<dyn TableProvider> {
     Arc::new(LiveTable { schema, fetch, rows: Box::new(rows) })
 }
 
-struct LiveTable<E, T> {
+struct LiveTable<T> {
     schema: SchemaRef,
-    fetch: Fetch<E, T>,
+    fetch: Fetch<T>,
     rows: Box<dyn Fn(T) -> Result<RecordBatch> + Send + Sync>,
 }
 
-impl<E, T> fmt::Debug for LiveTable<E, T> {
+impl<T> fmt::Debug for LiveTable<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("LiveTable")
     }
 }
 
 #[async_trait]
-impl<E: Send + Sync + 'static, T: Send + 'static> TableProvider for LiveTable<E, T> {
+impl<T: Send + 'static> TableProvider for LiveTable<T> {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
     }
@@ -52,8 +62,8 @@ impl<E: Send + Sync + 'static, T: Send + 'static> TableProvider for LiveTable<E,
         _: &[Expr],
         _: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let batch = match session.config().get_extension::<E>() {
-            Some(extension) => (self.rows)((self.fetch)(&extension).await)?,
+        let batch = match (self.fetch)(session.config()) {
+            Some(fetched) => (self.rows)(fetched.await)?,
             None => RecordBatch::new_empty(self.schema()),
         };
         MemTable::try_new(self.schema(), vec![vec![batch]])?.scan(session, projection, &[], None).await

@@ -1,7 +1,9 @@
 //! Which columns a table should be clustered by, given how it is filtered.
 use std::cmp::Reverse;
 
-use ancho_common::{sql_text::quoted_identifier, storable::is_cluster_type, table_options::TableOptions};
+use ancho_common::{
+    plan::layout_calls::Reorder, sql_text::quoted_identifier, storable::is_cluster_type, table_options::TableOptions,
+};
 use ancho_control::state::Table;
 
 use super::counts::TableCounts;
@@ -29,13 +31,18 @@ pub struct Advice {
 /// See the module.
 #[must_use]
 pub fn advise(table: &Table, counts: &TableCounts) -> Advice {
+    advise_after(table, counts, &[])
+}
+
+/// The same, given the orders that the partitions of all tables took on automatically.
+pub(crate) fn advise_after(table: &Table, counts: &TableCounts, reorders: &[Reorder]) -> Advice {
     let filtered = counts.columns.iter().filter(|(name, _)| can_cluster_by(table, name));
     let mut filtered: Vec<(String, u64)> = filtered.map(|(name, count)| (name.clone(), *count)).collect();
     filtered.sort_by_key(|(_, count)| Reverse(*count));
     let most = filtered.first().map_or(0, |(_, count)| *count);
     let frequent = filtered.iter().take_while(|(_, count)| count.saturating_mul(MAX_RATIO) >= most);
     let columns: Vec<String> = frequent.take(MAX_COLUMNS).map(|(name, _)| name.clone()).collect();
-    let (statement, note) = match obstacle(table, &columns) {
+    let (statement, note) = match obstacle(table, &columns, reorders) {
         Some(note) => (None, note),
         None => (Some(statement(table, &columns)), "run the statement; it rewrites the table's files".to_owned()),
     };
@@ -53,13 +60,16 @@ fn can_cluster_by(table: &Table, name: &str) -> bool {
 }
 
 /// Why there is no statement to run.
-fn obstacle(table: &Table, columns: &[String]) -> Option<String> {
+fn obstacle(table: &Table, columns: &[String], reorders: &[Reorder]) -> Option<String> {
     let options = TableOptions::parse(&table.params);
     let is_same = |order: &[String]| order.len() == columns.len() && columns.iter().all(|name| order.contains(name));
+    let is_sorted = |own: &&Reorder| own.table == table.id && is_same(own.columns.get(..1).unwrap_or_default());
     let note = if columns.is_empty() {
         "no selective filter was observed that clustering would help"
     } else if is_same(&options.cluster_by) || is_same(options.sort_columns.get(..1).unwrap_or_default()) {
         "the table is ordered by these columns already"
+    } else if reorders.iter().filter(is_sorted).count() > table.partitions.len() / 2 {
+        "most partitions are ordered by this column already; see system.reorders"
     } else if !options.sort_columns.is_empty() && !options.sort_is_inferred {
         "sort_columns is set and takes precedence; remove it to get a statement"
     } else if table.rows() < MIN_PARTITION_ROWS.saturating_mul(table.partitions.len().max(1) as u64) {
