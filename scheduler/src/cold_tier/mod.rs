@@ -44,9 +44,6 @@ const TICK: Duration = Duration::from_millis(250);
 /// How long an executor may take to answer. Far less than it keeps a partition that it has handed over.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Objects that are deleted at a time.
-const AT_ONCE: usize = 16;
-
 const DELETED: &str = "ancho_cold_objects_deleted_total";
 const FAILURES: &str = "ancho_cold_cleanup_failures_total";
 
@@ -152,7 +149,8 @@ impl Sweep {
         let due: Vec<String> = found.intersection(earlier).cloned().collect();
         if !due.is_empty() {
             Box::pin(self.node.check_before_cleanup()).await?;
-            delete(store, &due).await?;
+            store.remove_all(&due).await?;
+            metrics::counter!(DELETED).increment(due.len() as u64);
         }
         Ok(&found - earlier)
     }
@@ -171,16 +169,4 @@ impl Sweep {
         }
         Ok(answers)
     }
-}
-
-async fn delete(store: &SnapshotStore, keys: &[String]) -> Result<()> {
-    for some in keys.chunks(AT_ONCE) {
-        let mut deletes = Vec::new();
-        for key in some {
-            deletes.push(store.remove(key));
-        }
-        try_join_all(deletes).await?;
-        metrics::counter!(DELETED).increment(some.len() as u64);
-    }
-    Ok(())
 }

@@ -14,12 +14,8 @@ use ancho_common::{
     },
 };
 use ancho_control::state::{ClusterState, Dropped};
-use futures::{StreamExt, TryStreamExt, stream};
 
-use super::{
-    contents::head_of,
-    inventory::{AT_ONCE, Inventory},
-};
+use super::{contents::head_of, inventory::Inventory};
 
 /// Removes what nobody names of a table's folder, and answers how many objects and bytes that were. `now_ms` is the store's clock.
 /// Snapshots older than `grace` whose objects somebody has removed leave the list.
@@ -49,7 +45,7 @@ pub async fn clean(store: &SnapshotStore, folder: &str, now_ms: u64, grace: Dura
     }
     let left = unnamed(&found, &named, now_ms, grace);
     let keys: Vec<String> = left.iter().map(|object| object.key.clone()).collect();
-    stream::iter(keys).map(Ok).try_for_each_concurrent(AT_ONCE, |key| async move { store.remove(&key).await }).await?;
+    store.remove_all(&keys).await?;
     Ok((left.len(), left.iter().map(|object| object.bytes).sum()))
 }
 
@@ -95,12 +91,7 @@ pub(super) async fn purge(
 }
 
 /// What is not named and old. Pure.
-pub(super) fn unnamed<'a>(
-    found: &'a Inventory,
-    named: &BTreeSet<String>,
-    now_ms: u64,
-    grace: Duration,
-) -> Vec<&'a Listed> {
+fn unnamed<'a>(found: &'a Inventory, named: &BTreeSet<String>, now_ms: u64, grace: Duration) -> Vec<&'a Listed> {
     found
         .0
         .values()

@@ -5,7 +5,6 @@ use ancho_core::{
     error::{Error, Result},
     snapshot::{SnapshotStore, head::before},
 };
-use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
     Document,
@@ -19,8 +18,6 @@ pub(super) const MAX_CHAIN: usize = 256;
 const MAX_CHAIN_AGE: Duration = Duration::from_secs(20 * 60);
 /// Objects that are this much older than the newest catalog are removed.
 const RETENTION: Duration = Duration::from_secs(60 * 60);
-/// Objects that are removed at a time.
-const AT_ONCE: usize = 32;
 
 /// The chain of one scheduler in one store.
 #[derive(Debug, Default)]
@@ -76,5 +73,5 @@ pub(crate) async fn prune(store: &SnapshotStore, cluster_id: &str) -> Result<()>
     let Some((_, newest_ms)) = named.max() else { return Ok(()) };
     let limit = before(newest_ms, RETENTION);
     let old: Vec<String> = listed.into_iter().filter(|o| o.modified_ms < limit).map(|o| o.key).collect();
-    stream::iter(old).map(Ok).try_for_each_concurrent(AT_ONCE, |key| async move { store.remove(&key).await }).await
+    store.remove_all(&old).await
 }

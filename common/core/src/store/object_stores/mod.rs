@@ -2,6 +2,7 @@
 //! is reached as its source says or, where that says nothing, as the environment of the process says.
 mod aws;
 mod conditional;
+mod counted;
 mod errors;
 #[cfg(test)]
 mod mock_tests;
@@ -34,13 +35,13 @@ pub use self::{
     aws::{AwsClient, AwsRefusal, is_aws_name},
     vended::{Credential, Vendor, open_vended},
 };
+pub(crate) use self::{counted::Counted, s3::bucket_builder, single_deletes::with_single_deletes};
 pub use self::{
     errors::store_error,
     new_file::NewFile,
     source_file::SourceFile,
     sqs::{Queue, QueueMessage},
 };
-pub(crate) use self::{s3::bucket_builder, single_deletes::with_single_deletes};
 use crate::{
     runtime::{
         compute::network,

@@ -2,6 +2,7 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use ancho_macros::async_trait;
+use futures::future::try_join_all;
 use http::{Method, StatusCode, header::AUTHORIZATION};
 use object_store::{
     ClientOptions,
@@ -14,17 +15,18 @@ use object_store::{
 };
 use tokio::sync::OnceCell;
 
-use super::NetworkConnector;
+use super::{Counted, NetworkConnector};
 
 /// How servers answer a request that they do not know.
 const NOT_SUPPORTED: [StatusCode; 3] =
     [StatusCode::BAD_REQUEST, StatusCode::METHOD_NOT_ALLOWED, StatusCode::NOT_IMPLEMENTED];
+const AT_ONCE: usize = 32;
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(15 * 60);
 
-/// The same configuration, for a client that falls back to `DeleteObject`.
+/// The same configuration, for a client that counts its requests and falls back to `DeleteObject`.
 pub(crate) fn with_single_deletes(builder: AmazonS3Builder) -> AmazonS3Builder {
     let signer = Arc::new(LazySigner { builder: builder.clone(), client: OnceCell::new() });
-    builder.with_http_connector(Connector { network: NetworkConnector::new(), signer })
+    builder.with_http_connector(Connector { network: Counted(NetworkConnector::new()), signer })
 }
 
 /// A second client of the bucket, built only for a server that needs it.
@@ -51,7 +53,7 @@ impl fmt::Debug for LazySigner {
 
 #[derive(Debug)]
 struct Connector {
-    network: NetworkConnector,
+    network: Counted<NetworkConnector>,
     signer: Arc<LazySigner>,
 }
 
@@ -67,6 +69,12 @@ struct Service {
     signer: Arc<LazySigner>,
 }
 
+impl Service {
+    async fn delete(&self, escaped_key: &str) -> Result<HttpResponse, HttpError> {
+        self.http.execute(self.signer.delete_request(&unescape(escaped_key)).await?).await
+    }
+}
+
 #[async_trait]
 impl HttpService for Service {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
@@ -79,15 +87,14 @@ impl HttpService for Service {
 
         let document = String::from_utf8_lossy(&body);
         let keys: Vec<&str> = document.split("<Key>").filter_map(|rest| Some(rest.split_once("</Key>")?.0)).collect();
-        let mut deleted = String::new();
-        for key in keys {
-            let request = self.signer.delete_request(&unescape(key)).await?;
-            let response = self.http.execute(request).await?;
-            if !response.status().is_success() && response.status() != StatusCode::NOT_FOUND {
-                return Ok(response);
+        for some in keys.chunks(AT_ONCE) {
+            let responses = try_join_all(some.iter().map(|key| self.delete(key))).await?;
+            let is_refusal = |status: StatusCode| !status.is_success() && status != StatusCode::NOT_FOUND;
+            if let Some(refusal) = responses.into_iter().find(|response| is_refusal(response.status())) {
+                return Ok(refusal);
             }
-            deleted.extend(["<Deleted><Key>", key, "</Key></Deleted>"]);
         }
+        let deleted: String = keys.iter().flat_map(|key| ["<Deleted><Key>", key, "</Key></Deleted>"]).collect();
         Ok(HttpResponse::new(format!("<DeleteResult>{deleted}</DeleteResult>").into()))
     }
 }

@@ -59,40 +59,17 @@ impl Folder {
         Ok(Listed { key: key.to_owned(), bytes: metadata.len(), modified_ms })
     }
 
-    pub(super) fn list(&self, key: &str) -> io::Result<Vec<Listed>> {
-        let mut found = Vec::new();
-        let mut folders = vec![key.to_owned()];
-        while let Some(folder) = folders.pop() {
-            let entries = match fs::read_dir(self.path(&folder)) {
-                Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
-                entries => entries?,
-            };
-            for entry in entries {
-                let entry = entry?;
-                // Other names were not written by this.
-                let Some(name) = entry.file_name().to_str().map(str::to_owned) else { continue };
-                let key = format!("{folder}/{name}");
-                match entry.file_type()? {
-                    kind if kind.is_dir() => folders.push(key),
-                    _ if name.ends_with(LOCK) => {}
-                    _ => match self.look(&key) {
-                        // Renamed or removed meanwhile.
-                        Err(e) if e.kind() == io::ErrorKind::NotFound => {}
-                        listed => found.push(listed?),
-                    },
-                }
+    /// Fine if some are missing.
+    pub(super) fn remove_all(&self, keys: &[String]) -> io::Result<()> {
+        for key in keys {
+            let path = self.path(key);
+            if key.starts_with(PROBE) {
+                // Each probe has a name of its own, so nobody else waits for its lock.
+                let _ = fs::remove_file(path.with_added_extension("lock"));
             }
+            unless_missing(fs::remove_file(path))?;
         }
-        Ok(found)
-    }
-
-    pub(super) fn remove(&self, key: &str) -> io::Result<()> {
-        let path = self.path(key);
-        if key.starts_with(PROBE) {
-            // Each probe has a name of its own, so nobody else waits for its lock.
-            let _ = fs::remove_file(path.with_added_extension("lock"));
-        }
-        fs::remove_file(path)
+        Ok(())
     }
 
     pub(super) fn write(&self, key: &str, bytes: &[u8]) -> io::Result<()> {
@@ -157,6 +134,50 @@ impl Folder {
             let _ = fs::remove_file(&unfinished);
         }
         written
+    }
+}
+
+/// A listing that is under way.
+#[derive(Debug)]
+pub(super) struct Walk {
+    waiting: Vec<String>,
+    open: Option<(String, fs::ReadDir)>,
+}
+
+impl Walk {
+    pub(super) fn new(key: &str) -> Self {
+        Self { waiting: vec![key.to_owned()], open: None }
+    }
+
+    /// Up to `most` further objects; none at the end.
+    pub(super) fn next_page(&mut self, root: &Folder, most: usize) -> io::Result<Vec<Listed>> {
+        let mut page = Vec::new();
+        while page.len() < most {
+            let Some((folder, entry)) = self.open.as_mut().and_then(|(folder, open)| Some((folder, open.next()?)))
+            else {
+                self.open = None;
+                let Some(folder) = self.waiting.pop() else { break };
+                self.open = unless_missing(fs::read_dir(root.path(&folder)))?.map(|open| (folder, open));
+                continue;
+            };
+            let entry = entry?;
+            // Other names were not written by this.
+            let Some(key) = entry.file_name().to_str().map(|name| format!("{folder}/{name}")) else { continue };
+            if entry.file_type()?.is_dir() {
+                self.waiting.push(key);
+            } else if !key.ends_with(LOCK) {
+                // It may have been renamed or removed meanwhile.
+                page.extend(unless_missing(root.look(&key))?);
+            }
+        }
+        Ok(page)
+    }
+}
+
+fn unless_missing<T>(found: io::Result<T>) -> io::Result<Option<T>> {
+    match found {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
+        found => found.map(Some),
     }
 }
 

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, fmt, path::PathBuf, sync::Arc, time::Duration};
 use object_store::{
     BackoffConfig, ClientConfigKey, RetryConfig,
     aws::{AmazonS3Builder, AmazonS3ConfigKey},
+    client::ReqwestConnector,
     path::Path,
 };
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{address::Address, events::S3Object, store::SnapshotStore};
 use crate::{
     runtime::error::{Error, Result},
-    store::object_stores::{bucket_builder, with_single_deletes},
+    store::object_stores::{Counted, bucket_builder, with_single_deletes},
     table::source::{FileFormat, Location, S3Options, SourceSpec, cloud::Cloud, prefix::snapshot_prefix, s3_options},
 };
 
@@ -131,7 +132,8 @@ impl SnapshotLocation {
     pub fn open(&self) -> Result<SnapshotStore> {
         match &self.place {
             Location::Cloud(cloud) => {
-                let (client, prefix) = cloud.open(retry_config(DEFAULT_TIMEOUT))?;
+                let (client, prefix) =
+                    cloud.open(retry_config(DEFAULT_TIMEOUT), Counted(ReqwestConnector::default()))?;
                 Ok(SnapshotStore::bucket(client, prefix, self.to_string()))
             }
             Location::Remote(_) => Err(Error::invalid(format!("{self} cannot hold snapshots"))),

@@ -1,4 +1,6 @@
 //! The objects of a location. On S3 by the store's own conditional writes; in a folder see `folder`.
+mod bulk;
+
 use std::{fs::File, future::Future, ops::Range, os::unix::fs::FileExt, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
@@ -230,24 +232,7 @@ impl SnapshotStore {
     /// # Errors
     /// `Unavailable` where the store does not answer.
     pub async fn list(&self, folder: &str) -> Result<Vec<Listed>> {
-        match &self.backend {
-            Backend::Folder(root) => self.on_disk(root, folder, |root, key| root.list(key)).await,
-            Backend::Bucket { store, prefix } => {
-                let below = self.path(folder).map_err(|e| self.failed("listing", folder, e))?;
-                let found: Vec<_> =
-                    store.list(Some(&below)).try_collect().await.map_err(|e| self.failed("listing", folder, e))?;
-                let relative = |path: &Path| match path.prefix_match(prefix) {
-                    Some(parts) => parts.map(|part| part.as_ref().to_owned()).collect::<Vec<_>>().join("/"),
-                    None => path.to_string(),
-                };
-                let listed = found.iter().map(|meta| Listed {
-                    key: relative(&meta.location),
-                    bytes: meta.size,
-                    modified_ms: u64::try_from(meta.last_modified.timestamp_millis()).unwrap_or(0),
-                });
-                Ok(listed.collect())
-            }
-        }
+        self.objects(folder).try_collect().await
     }
 
     /// An object's length and time, if it is there.
@@ -292,14 +277,7 @@ impl SnapshotStore {
     /// # Errors
     /// `Unavailable` where the store does not answer or does not allow it.
     pub async fn remove(&self, key: &str) -> Result<()> {
-        let removed = match &self.backend {
-            Backend::Folder(folder) => self.on_disk(folder, key, |folder, key| folder.remove(key)).await,
-            Backend::Bucket { store, .. } => {
-                let removed = async { store.delete(&self.path(key)?).await };
-                removed.await.map_err(|e| self.failed("removing", key, e))
-            }
-        };
-        missing_is_none(removed).map(|_| ())
+        self.remove_all(&[key.to_owned()]).await
     }
 
     /// An object with its version, if it is there.

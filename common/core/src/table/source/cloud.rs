@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use object_store::{
     ObjectStore, RetryConfig,
     azure::{AzureConfigKey, MicrosoftAzureBuilder},
-    client::{HttpConnector, ReqwestConnector},
+    client::HttpConnector,
     gcp::{GoogleCloudStorageBuilder, GoogleConfigKey},
     path::Path,
 };
@@ -125,8 +125,8 @@ impl Cloud {
     }
 
     /// A client of the bucket or container, and the prefix in it.
-    pub(crate) fn open(&self, retry: RetryConfig) -> Result<(Arc<dyn ObjectStore>, Path)> {
-        Ok((self.client(retry, ReqwestConnector::default())?, self.prefix().map_err(Error::invalid)?))
+    pub(crate) fn open(&self, retry: RetryConfig, http: impl HttpConnector) -> Result<(Arc<dyn ObjectStore>, Path)> {
+        Ok((self.client(retry, http)?, self.prefix().map_err(Error::invalid)?))
     }
 
     /// A client of the bucket or container.
