@@ -186,6 +186,13 @@ groups:
           summary: The object store lacks commits of {{ $labels.table }} that are over a minute old
           runbook: >-
             The leader's log has the error. Check the object store and its credentials on all nodes (docs/tables/durability.md).
+      - alert: AnchoJournalCleanupFailing
+        expr: sum by (job) (increase(ancho_journal_cleanup_failures_total{job=~"ancho.*"}[70m])) > 0
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: The hourly clean-up of the object store keeps failing, so unused objects pile up
+          runbook: The leader's log has the error. Check that schedulers may list and delete objects (docs/object-store.md).
       - alert: AnchoDutyPanicking
         expr: increase(ancho_duty_panics_total{job=~"ancho.*"}[15m]) > 0
         labels: {severity: warning}

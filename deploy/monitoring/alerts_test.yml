@@ -255,6 +255,19 @@ tests:
       - expr: count by (table) (ALERTS{alertname="AnchoJournalLagging", alertstate="firing"})
         eval_time: 8m
         exp_samples: [{labels: '{table="t"}', value: 1}]
+  - name: AnchoJournalCleanupFailing
+    interval: 1m
+    input_series:
+      - series: 'ancho_journal_cleanup_failures_total{job="ancho", instance="a"}'
+        values: 0x59 1x59 2x59 3x59 4x59
+      - series: 'ancho_journal_cleanup_failures_total{job="ancho-once", instance="b"}'
+        values: 0x59 1x239
+    alert_rule_test:
+      - {alertname: AnchoJournalCleanupFailing, eval_time: 3h, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AnchoJournalCleanupFailing", alertstate="firing"})
+        eval_time: 250m
+        exp_samples: [{labels: '{job="ancho"}', value: 1}]
   - name: AnchoDutyPanicking
     interval: 1m
     input_series:

@@ -90,9 +90,12 @@ pub mod frontend {
     pub use ancho_frontend::{Result, sql_service};
 }
 
-#[doc(hidden)]
-pub use self::statements::{ingest::ingested_table, statement::Statement};
 pub use self::{
     compat::{planner, query, snapshots},
     node::{Scheduler, SchedulerHandle, SchedulerOptions},
+};
+#[doc(hidden)]
+pub use self::{
+    snapshot::journals::clean as clean_journals,
+    statements::{ingest::ingested_table, statement::Statement},
 };

@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::{Segment, archive};
 use crate::snapshot::{
     inventory::{Inventory, files_in, unless_damaged},
-    journals::{AT_ONCE, Stores, all_manifests, named_files, remove_all},
+    journals::{AT_ONCE, Stores, all_manifests, named_files},
 };
 
 /// Makes the drop of tables final. `before` is a state that knows them. Returns them with their former versions.
@@ -55,8 +55,7 @@ pub(crate) async fn remove_journals(node: &RaftNode, before: &ClusterState, tabl
 }
 
 async fn remove_folder(store: SnapshotStore, folder: String) -> Result<()> {
-    let keys: Vec<String> = Inventory::of(&store, &folder).await?.0.into_keys().collect();
-    remove_all(&store, keys).await
+    store.remove_where(&folder, |_| true).await.map(drop)
 }
 
 /// The keys of checkpoints, by partition.
@@ -91,10 +90,10 @@ pub(crate) async fn purge_history(node: &RaftNode, former: &Table, checkpoints: 
         let store = stores.open(&location)?;
         let (segments, objects) = superseded(&state, (former, id), checkpoints, &location, &store).await?;
         // First, so that no reader is led to objects that are gone.
-        remove_all(&store, segments).await?;
+        store.remove_all(&segments).await?;
         // A new primary may upload a file again that the former one had compacted. The hourly clean-up allows for that.
         if epoch(&*node.linearizable().await?, id) == former.partitions.get(&id).map(|partition| partition.epoch) {
-            remove_all(&store, objects).await?;
+            store.remove_all(&objects).await?;
         }
     }
     Ok(())

@@ -2,22 +2,21 @@
 //! that were never committed, partitions of tables that were dropped. The leader sees to it, and to the snapshots of such tables.
 //!
 //! A journal with a history is cleaned as it would have been when the oldest version that is kept was current.
+//!
+//! * `sweep` – one clean-up of a store; `survey`: what its listing tells; pure
+mod survey;
+mod sweep;
+
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
-    hash::{DefaultHasher, Hash, Hasher},
+    collections::{BTreeMap, BTreeSet, HashSet},
     sync::Arc,
     time::Duration,
 };
 
 use ancho_common::{
     error::{Error, Result},
-    ids::{PartitionId, TableId},
-    snapshot::{
-        SnapshotLocation, SnapshotStore, StoredObject,
-        head::{GRACE, before},
-        names,
-        store::Listed,
-    },
+    ids::PartitionId,
+    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names},
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
@@ -25,10 +24,11 @@ use ancho_control::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 
+use self::sweep::{Tidy, clean_changed};
 use super::{
-    cleanup::{purge, unnamed},
-    history::Segment,
-    inventory::{Inventory, files_of, unless_damaged},
+    cleanup::purge,
+    inventory::{self, files_of, unless_damaged},
+    metrics,
 };
 
 /// Time between two clean-ups.
@@ -51,12 +51,14 @@ pub(crate) async fn clean_hourly(node: RaftNode) {
                 locations.push((location, Tidy::default()));
             }
         }
+        metrics::journal_cleanup_begins();
         if !node.leadership().borrow().is_leader {
             continue;
         }
-        super::metrics::left_behind(state.snapshots.dropped.len());
+        metrics::left_behind(state.snapshots.dropped.len());
         if let Err(error) = node.check_before_cleanup().await {
             tracing::warn!(%error, "nothing is removed from the object store for now");
+            metrics::journal_cleanup_failed();
             continue;
         }
         for (table, dropped) in &state.snapshots.dropped {
@@ -81,7 +83,10 @@ pub(crate) async fn clean_hourly(node: RaftNode) {
             };
             match cleaned.await {
                 Ok(objects) => tracing::debug!(%location, objects, "removed what no journal names"),
-                Err(error) => tracing::warn!(%location, %error, "what no journal names stays for now"),
+                Err(error) => {
+                    tracing::warn!(%location, %error, "what no journal names stays for now");
+                    metrics::journal_cleanup_failed();
+                }
             }
         }
     }
@@ -96,160 +101,9 @@ pub async fn clean(store: &SnapshotStore, state: &ClusterState, grace: Duration)
     clean_changed(store, state, grace, &mut Tidy::default()).await
 }
 
-/// The journals of a location that named all old objects of their folders, each with the [`fingerprint`] of that time.
-type Tidy = HashMap<PartitionId, u64>;
-
-/// The old objects of one folder that are not manifests of a journal.
-struct Candidates {
-    folder: String,
-    keys: Vec<String>,
-    /// Those of the folder's partition, if there is one, each with its store.
-    journals: Option<(PartitionId, Vec<(Arc<Journal>, Result<SnapshotStore>)>)>,
-}
-
-/// What must stay in the folder of a partition.
-struct Kept {
-    table: TableId,
-    partition: PartitionId,
-    journals: Vec<Arc<Journal>>,
-    /// Younger objects may be named by its history.
-    after_ms: u64,
-}
-
 /// All that have journals: live tables, their backups, and dropped ones.
 fn known_tables(state: &ClusterState) -> Vec<&Arc<Table>> {
     state.tables.values().chain(state.backups()).chain(state.dropped_tables().map(|dropped| &dropped.table)).collect()
-}
-
-/// By folder, at whatever location: two spellings may be one place.
-fn kept_now(state: &ClusterState) -> HashMap<String, Kept> {
-    let mut all = HashMap::new();
-    for table in known_tables(state) {
-        for partition in table.partitions.values() {
-            let new = Kept { table: table.id, partition: partition.id, journals: Vec::new(), after_ms: u64::MAX };
-            let kept = all.entry(names::journal(&state.cluster_id, partition.id)).or_insert(new);
-            let journal = partition.journal.clone().filter(|journal| !kept.journals.contains(journal));
-            kept.journals.extend(journal);
-        }
-    }
-    all
-}
-
-impl Kept {
-    /// Removes the segments that have expired, and keeps the oldest version of the others.
-    async fn add_history(
-        &mut self,
-        (store, state): (&SnapshotStore, &ClusterState),
-        segments: Vec<Segment>,
-        now_ms: u64,
-        grace: Duration,
-    ) -> Result<()> {
-        let Some(table) = state.live_or_dropped(self.table) else { return Ok(()) };
-        let horizon = before(now_ms, state.undo_retention(table));
-        let expired = segments.iter().take_while(|segment| segment.until.at_ms <= horizon).count();
-        let keys: Vec<String> = segments[..expired].iter().map(|segment| segment.key.clone()).collect();
-        remove_all(store, keys).await?;
-        let oldest = match segments.get(expired) {
-            Some(segment) => segment.read(store).await?.into_iter().next(),
-            None => state.queued_history(self.partition).first().cloned(),
-        };
-        if let Some((run, location)) = oldest.zip(state.history_location(self.table, self.partition)) {
-            self.journals.extend(run.journal(&location, None).map(Arc::new));
-            self.after_ms = before(run.until().at_ms, grace);
-        }
-        Ok(())
-    }
-}
-
-pub(super) async fn remove_all(store: &SnapshotStore, keys: Vec<String>) -> Result<()> {
-    stream::iter(keys).map(Ok).try_for_each_concurrent(AT_ONCE, |key| async move { store.remove(&key).await }).await
-}
-
-/// As [`clean`], without reading the manifests of journals that are as they were when they were found tidy.
-async fn clean_changed(store: &SnapshotStore, state: &ClusterState, grace: Duration, tidy: &mut Tidy) -> Result<usize> {
-    let folder = names::journals(&state.cluster_id);
-    let found = Inventory::of(store, &folder).await?;
-    if found.0.is_empty() {
-        return Ok(0);
-    }
-    let now_ms = store.now_ms(&folder).await?;
-    let (mut kept, mut failures) = (kept_now(state), Vec::new());
-    let mut histories: HashMap<&str, Vec<Segment>> = HashMap::new();
-    for (folder, segment) in found.0.keys().filter_map(|key| Segment::parse(key)) {
-        histories.entry(folder).or_default().push(segment);
-    }
-    for (folder, kept) in &mut kept {
-        let segments = histories.remove(folder.as_str()).unwrap_or_default();
-        if let Err(error) = kept.add_history((store, state), segments, now_ms, grace).await {
-            kept.after_ms = 0;
-            failures.push(error);
-        }
-    }
-    let old = unnamed(&found, &BTreeSet::new(), now_ms, grace);
-    let mut work = Vec::new();
-    for candidates in changed(&kept, &folder, &old, tidy) {
-        work.push(clean_folder(store, candidates));
-    }
-    let outcomes: Vec<_> = stream::iter(work).buffer_unordered(AT_ONCE).collect().await;
-    let mut removed = 0;
-    for outcome in outcomes {
-        match outcome {
-            Ok((objects, now_tidy)) => {
-                removed += objects;
-                tidy.extend(now_tidy);
-            }
-            Err(error) => failures.push(error),
-        }
-    }
-    let failed = failures.len();
-    let first = failures.into_iter().next();
-    first.map_or(Ok(removed), |error: Error| Err(error.context(&format!("the first of {failed} journals"))))
-}
-
-/// The folders that may have something to remove. Leaves in `tidy` those that are known not to.
-fn changed(kept: &HashMap<String, Kept>, root: &str, old: &[&Listed], tidy: &mut Tidy) -> Vec<Candidates> {
-    let manifests = kept.values().flat_map(|kept| &kept.journals).flat_map(|journal| all_manifests(journal));
-    let named: HashSet<&str> = manifests.map(|manifest| manifest.key.as_str()).collect();
-    let mut folders: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for object in old.iter().filter(|object| !named.contains(object.key.as_str())) {
-        let key = object.key.as_str();
-        let end = key.match_indices('/').map(|(at, _)| at).find(|at| *at > root.len());
-        let folder = &key[..end.unwrap_or(key.len())];
-        if kept.get(folder).is_none_or(|kept| object.modified_ms < kept.after_ms && Segment::parse(key).is_none()) {
-            folders.entry(folder).or_default().push(key.to_owned());
-        }
-    }
-    let (former, mut stores, mut changed) = (std::mem::take(tidy), Stores::default(), Vec::new());
-    for (folder, keys) in folders {
-        let kept = kept.get(folder);
-        if let Some(kept) = kept
-            && let Some(known) =
-                former.get(&kept.partition).filter(|known| **known == fingerprint(&kept.journals, &keys))
-        {
-            tidy.insert(kept.partition, *known);
-            continue;
-        }
-        let open = |journal: &Arc<Journal>| (Arc::clone(journal), stores.open(&journal.location));
-        let journals = kept.map(|kept| (kept.partition, kept.journals.iter().map(open).collect()));
-        changed.push(Candidates { folder: folder.to_owned(), keys, journals });
-    }
-    changed
-}
-
-/// Removes the candidates that no journal names. Answers how many those were, and the entry for [`Tidy`].
-async fn clean_folder(store: &SnapshotStore, candidates: Candidates) -> Result<(usize, Option<(PartitionId, u64)>)> {
-    let Candidates { folder, keys, journals } = candidates;
-    let (owner, journals) = journals.unzip();
-    let (mut named, mut read) = (HashSet::new(), Vec::new());
-    for (journal, own_store) in journals.unwrap_or_default() {
-        named.extend(named_files(&own_store?, &folder, &journal).await?);
-        read.push(journal);
-    }
-    let (kept, gone): (Vec<String>, Vec<String>) = keys.into_iter().partition(|key| named.contains(key));
-    for key in &gone {
-        store.remove(key).await?;
-    }
-    Ok((gone.len(), owner.map(|id| (id, fingerprint(&read, &kept)))))
 }
 
 /// The keys of the files that a journal names.
@@ -263,18 +117,6 @@ pub(super) async fn named_files(store: &SnapshotStore, folder: &str, journal: &J
         named.extend(files.iter().map(|file| names::file(folder, file.id)));
     }
     Ok(named)
-}
-
-/// Changes when a journal may have ceased to name one of these keys: until its next checkpoint it only grows. A collision
-/// only delays a removal.
-fn fingerprint(journals: &[Arc<Journal>], keys: &[String]) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    for journal in journals {
-        let former = journal.former.as_ref().map(|former| &former.0.manifest.key);
-        (&journal.checkpoint.manifest.key, former).hash(&mut hasher);
-    }
-    keys.hash(&mut hasher);
-    hasher.finish()
 }
 
 /// One client for each location.
@@ -314,16 +156,27 @@ async fn first_missing(
     id: PartitionId,
     journal: Arc<Journal>,
 ) -> Result<Option<(PartitionId, String)>> {
-    let there = Inventory::of(&store, &folder).await?;
     for manifest in manifests(&journal.checkpoint, &journal.entries) {
         let missing = match unless_damaged(files_of(&store, manifest).await)? {
             Some(files) => {
-                files.iter().map(|file| names::file(&folder, file.id)).find(|key| !there.0.contains_key(key))
+                first_absent(&store, files.iter().map(|file| names::file(&folder, file.id)).collect()).await?
             }
             None => Some(manifest.key.clone()),
         };
         if let Some(key) = missing {
             return Ok(Some((id, format!("{key} of its journal is missing or corrupt"))));
+        }
+    }
+    Ok(None)
+}
+
+/// Asks for each object: a listing would take as long as the journal's history is.
+async fn first_absent(store: &SnapshotStore, keys: Vec<String>) -> Result<Option<String>> {
+    let look = |key: String| async move { Ok::<_, Error>(store.look(&key).await?.is_none().then_some(key)) };
+    let mut absent = stream::iter(keys).map(look).buffered(inventory::AT_ONCE);
+    while let Some(found) = absent.try_next().await? {
+        if found.is_some() {
+            return Ok(found);
         }
     }
     Ok(None)
@@ -397,6 +250,13 @@ mod tests {
         let clean = async |seconds| clean_of(&cluster.0, seconds).await;
         assert_eq!((clean(3600).await, clean(0).await, clean(0).await), (0, 2, 0));
         assert!(store.look(&manifests[0].key).await.unwrap().is_none());
+
+        let ids = [cluster.partition(table, 0).id].into();
+        assert!(super::incomplete(&cluster.0, &ids).await.unwrap().is_empty());
+        let needed = names::file(&folder, super::files_of(&store, &manifests[2]).await.unwrap()[0].id);
+        store.remove(&needed).await.unwrap();
+        let reasons = super::incomplete(&cluster.0, &ids).await.unwrap();
+        assert!(reasons.len() == 1 && reasons.values().all(|reason| reason.starts_with(&needed)), "{reasons:?}");
     }
 
     #[tokio::test]
