@@ -187,8 +187,7 @@ groups:
           runbook: >-
             The leader's log has the error. Check the object store and its credentials on all nodes (docs/tables/durability.md).
       - alert: AnchoJournalCleanupFailing
-        expr: sum by (job) (increase(ancho_journal_cleanup_failures_total{job=~"ancho.*"}[70m])) > 0
-        for: 3h
+        expr: sum by (job) (increase(ancho_journal_cleanup_failures_total{job=~"ancho.*"}[6h])) > 2.5
         labels: {severity: warning}
         annotations:
           summary: The hourly clean-up of the object store keeps failing, so unused objects pile up

@@ -259,11 +259,11 @@ tests:
     interval: 1m
     input_series:
       - series: 'ancho_journal_cleanup_failures_total{job="ancho", instance="a"}'
-        values: 0x59 1x59 2x59 3x59 4x59
+        values: 0x79 1x79 2x79 3x79
       - series: 'ancho_journal_cleanup_failures_total{job="ancho-once", instance="b"}'
-        values: 0x59 1x239
+        values: 0x59 1x259
     alert_rule_test:
-      - {alertname: AnchoJournalCleanupFailing, eval_time: 3h, exp_alerts: []}
+      - {alertname: AnchoJournalCleanupFailing, eval_time: 200m, exp_alerts: []}
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="AnchoJournalCleanupFailing", alertstate="firing"})
         eval_time: 250m

@@ -27,7 +27,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use self::sweep::{Tidy, clean_changed};
 use super::{
     cleanup::purge,
-    inventory::{self, files_of, unless_damaged},
+    inventory::{files_of, unless_damaged},
     metrics,
 };
 
@@ -35,6 +35,8 @@ use super::{
 const EVERY: Duration = Duration::from_secs(3600);
 /// Journals that are worked on at a time.
 pub(super) const AT_ONCE: usize = 32;
+/// Objects of one journal that are looked for at a time.
+const LOOKS_AT_ONCE: usize = 4;
 
 /// Runs on every scheduler, so that terms shorter than an hour do not prevent clean-ups. Only the leader removes anything.
 pub(crate) async fn clean_hourly(node: RaftNode) {
@@ -173,7 +175,7 @@ async fn first_missing(
 /// Asks for each object: a listing would take as long as the journal's history is.
 async fn first_absent(store: &SnapshotStore, keys: Vec<String>) -> Result<Option<String>> {
     let look = |key: String| async move { Ok::<_, Error>(store.look(&key).await?.is_none().then_some(key)) };
-    let mut absent = stream::iter(keys).map(look).buffered(inventory::AT_ONCE);
+    let mut absent = stream::iter(keys).map(look).buffered(LOOKS_AT_ONCE);
     while let Some(found) = absent.try_next().await? {
         if found.is_some() {
             return Ok(found);

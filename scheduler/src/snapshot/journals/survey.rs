@@ -48,7 +48,7 @@ pub(super) struct History {
     /// Versions that were superseded by this time have expired. `None` for a table without a history.
     pub(super) horizon_ms: Option<u64>,
     pub(super) oldest_kept: Option<Segment>,
-    pub(super) has_expired: bool,
+    pub(super) newest_expired: Option<Segment>,
 }
 
 /// A digest of objects, whatever their order.
@@ -94,20 +94,17 @@ impl Survey {
 
 impl History {
     fn add(&mut self, segment: Segment) {
-        if self.is_beyond_horizon(&segment) {
-            self.has_expired = true;
+        if self.horizon_ms.is_some_and(|horizon_ms| segment.until.at_ms <= horizon_ms) {
+            self.newest_expired = self.newest_expired.take().max(Some(segment));
         } else if self.oldest_kept.as_ref().is_none_or(|oldest| segment < *oldest) {
             self.oldest_kept = Some(segment);
         }
     }
 
-    fn is_beyond_horizon(&self, segment: &Segment) -> bool {
-        self.horizon_ms.is_some_and(|horizon_ms| segment.until.at_ms <= horizon_ms)
-    }
-
-    /// One that follows a kept segment stays whatever its time, so that the history has no gap.
+    /// One that follows a kept segment, or was written since the listing, stays whatever its time: the history must have no gap.
     pub(super) fn is_expired(&self, segment: &Segment) -> bool {
-        self.is_beyond_horizon(segment) && self.oldest_kept.as_ref().is_none_or(|oldest| segment < oldest)
+        self.newest_expired.as_ref().is_some_and(|newest| segment <= newest)
+            && self.oldest_kept.as_ref().is_none_or(|oldest| segment < oldest)
     }
 }
 
@@ -152,7 +149,9 @@ mod tests {
             assert_eq!(history.oldest_kept, Some(segment(3, 110)));
             assert!(segments.iter().all(|segment| history.is_expired(segment) == (segment.until.version < 3)));
         }
-        assert!(!History::default().is_expired(&segment(1, 0)));
+        let mut history = History { horizon_ms: Some(100), ..History::default() };
+        history.add(segment(1, 90));
+        assert!(history.is_expired(&segment(1, 90)) && !history.is_expired(&segment(3, 95)), "it was not listed");
     }
 
     #[test]

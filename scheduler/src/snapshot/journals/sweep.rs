@@ -43,8 +43,9 @@ pub(super) async fn clean_changed(
     grace: Duration,
     tidy: &mut Tidy,
 ) -> Result<usize> {
-    let Some(Survey { old_ms, folders, strays, .. }) = survey(store, state, grace).await? else { return Ok(0) };
+    let Some(Survey { old_ms, mut folders, strays, .. }) = survey(store, state, grace).await? else { return Ok(0) };
     let sweep = Sweep { store, state, grace, old_ms, tidy: std::mem::take(tidy), stores: Mutex::default() };
+    folders.retain(|_, folder| folder.old.since_ms.is_some() || folder.history.newest_expired.is_some());
     metrics::journals_to_clean(folders.len());
     let mut work = Vec::new();
     for (name, folder) in folders {
@@ -65,8 +66,8 @@ pub(super) async fn clean_changed(
             }
         }
     }
-    store.remove_all(&strays).await?;
-    first_failure.map_or(Ok(removed), |error| Err(error.context(&format!("the first of {failed} journals"))))
+    let strays = store.remove_all(&strays).await.map(|()| removed);
+    first_failure.map_or(strays, |error| Err(error.context(&format!("the first of {failed} journals"))))
 }
 
 /// `None` for a store without journals, which is not written to.
@@ -109,7 +110,7 @@ impl Sweep<'_> {
     }
 
     async fn remove_expired(&self, folder: &str, history: &History) -> Result<usize> {
-        if !history.has_expired {
+        if history.newest_expired.is_none() {
             return Ok(0);
         }
         let is_expired =
