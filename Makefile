@@ -22,6 +22,7 @@
 #   make bench-short      look-ups and small writes, against DuckDB and PostgreSQL  (SCALE=1 EXECUTORS=2 SHORT_ARGS="--only inserts")
 #   make bench-dashboard  short queries against DuckDB, and beside other work       (SCALE=1 EXECUTORS=2 DASHBOARD_ARGS="--only import")
 #   make bench-aged       tables that are written to, against DuckDB                (EXECUTORS=2 AGED_ARGS="--only updates")
+#   make bench-store      lost disks, moves and commits with a slow object store    (SCALE=1 STORE_ARGS="--only commits")
 #   make bench-storage    writes and size against DuckDB, and each storage feature  (SCALE=1 EXECUTORS=2 STORAGE_ARGS="--only peers")
 #   make docs     rewrite the generated parts of the manual
 #   make manual   build the manual as a site with search, and check its links       (MANUAL_DIR=/tmp/manual)
@@ -73,7 +74,7 @@ STORAGE_ARGS ?=
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-secure bench-refresh bench-short bench-dashboard bench-aged bench-storage check fmt lint lint-rust lint-python setup setup-tests
+.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-secure bench-refresh bench-short bench-dashboard bench-aged bench-store bench-storage check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
@@ -214,6 +215,9 @@ bench-dashboard: release
 
 bench-aged: release
 	@"$(CARGO_TARGET_DIR)/release/ancho" bench aged --executors $(EXECUTORS) $(AGED_ARGS)
+
+bench-store: release
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench store --scale $(SCALE) $(STORE_ARGS)
 
 bench-storage: release
 	@sh deploy/setup.sh postgres

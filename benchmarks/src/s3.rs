@@ -1,5 +1,8 @@
 //! How to start an S3 server on the loopback address: SeaweedFS' `weed` from PyPI. The end-to-end tests use it too.
 
+mod link;
+#[doc(hidden)]
+pub mod proxy;
 mod server;
 
 use std::{
@@ -11,7 +14,7 @@ use std::{
 use anyhow::{Context, ensure};
 
 #[doc(hidden)]
-pub use self::server::Server;
+pub use self::{link::Link, server::Server};
 use crate::python::{PythonEnv, lock_beside};
 
 /// The package with the server.

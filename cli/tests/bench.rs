@@ -140,6 +140,21 @@ mod conditions {
         }
 
         #[test]
+        fn store_measures_every_target_and_cleans_up_in_batches() {
+            let dir = tempfile::tempdir().expect("a directory");
+            let flags = "--scale 0.001 --rows 1100000 --objects 2500 --latency 1ms --data-dir data";
+            let (text, report) = bench_with(dir.path(), &format!("store {flags}"));
+            assert!(text.ends_with("failures: 0\n"), "{text}");
+            let measures = report["measures"].as_array().expect("measures");
+            assert_eq!(measures.len(), 18, "{text}");
+            for measure in measures {
+                assert!(measure["ancho"].is_number() && measure["peer_figure"].as_f64() > Some(0.0), "{measure}");
+            }
+            // Three pages of all journals, one of each, and the object that tells the store's time.
+            assert!(text.contains("19 LIST and 17 DELETE requests"), "{text}");
+        }
+
+        #[test]
         fn aged_measures_every_target_and_agrees_with_duckdb() {
             let dir = tempfile::tempdir().expect("a directory");
             let flags = "--rows 5000 --repeat 1 --commit-every 50ms --settle 1s --buckets 2 --data-dir data";

@@ -68,12 +68,27 @@ impl Server {
 
     /// The parameters with which a cluster reaches it.
     pub fn params(&self) -> [(&'static str, String); 4] {
+        Self::params_at(self.endpoint.clone())
+    }
+
+    /// The same through a proxy.
+    pub fn params_at(endpoint: String) -> [(&'static str, String); 4] {
         [
-            ("s3_endpoint", self.endpoint.clone()),
+            ("s3_endpoint", endpoint),
             ("s3_region", REGION.to_owned()),
             ("s3_key", Self::BUCKET.to_owned()),
             ("s3_secret", format!("${{env:{SECRET_VARIABLE}}}")),
         ]
+    }
+
+    /// As `host:port`.
+    pub fn address(&self) -> &str {
+        self.endpoint.trim_start_matches("http://")
+    }
+
+    /// The CPU time that it has taken.
+    pub fn cpu_seconds(&self) -> anyhow::Result<f64> {
+        crate::scale_out::cpu_seconds(self.child.id())
     }
 
     /// Uploads the files of `dir` below `prefix`, and returns their URL.

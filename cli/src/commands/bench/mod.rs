@@ -7,6 +7,7 @@ mod dashboard;
 mod engine;
 mod events;
 mod import;
+mod known_answers;
 mod load;
 mod partitions;
 mod parts;
@@ -18,6 +19,7 @@ mod secure_cost;
 mod settle;
 mod short;
 mod storage;
+mod store;
 mod suite;
 mod tpcds;
 
@@ -83,6 +85,8 @@ pub(crate) enum AddedBenchmark {
     Dashboard(dashboard::Args),
     /// Queries during scattered writes, deletes by key and updates of one column, beside DuckDB
     Aged(aged::Args),
+    /// Lost disks, moves, commits, mirrors and undo with an S3 server behind a slow link
+    Store(store::Args),
 }
 
 impl AddedBenchmark {
@@ -91,6 +95,7 @@ impl AddedBenchmark {
         match self {
             Self::Dashboard(args) => Box::pin(dashboard::run(args)).await,
             Self::Aged(args) => Box::pin(aged::run(args)).await,
+            Self::Store(args) => Box::pin(store::run(args)).await,
         }
     }
 }

@@ -10,6 +10,7 @@ mod intervals;
 mod mirroring;
 mod pinning;
 mod publishing;
+mod requests;
 mod restoring;
 mod successor;
 mod taken_over;

@@ -5,7 +5,6 @@ mod clients;
 mod cluster;
 mod download;
 mod failover;
-mod load;
 mod overload;
 
 use std::{
@@ -29,8 +28,8 @@ use arrow::{
     datatypes::{DataType, UInt64Type},
 };
 
-use self::{cluster::Replicated, load::Load};
-use super::{Cluster, cores, peers, with_cluster, working_dir};
+use self::cluster::Replicated;
+use super::{Cluster, cores, known_answers::Load, peers, with_cluster, working_dir};
 use crate::{
     cluster_status::ClusterStatus,
     commands::apply,
@@ -125,9 +124,7 @@ async fn measure_tpch(args: &Args, dir: &Path) -> anyhow::Result<()> {
         cluster.increments().await
     })
     .await;
-    for object in store.list("v1").await? {
-        store.remove(&object.key).await?;
-    }
+    store.remove_where("v1", |_| true).await?;
     measured?;
     with_tpch(dir, data, 2, "replicas: 2", async |mut cluster| {
         let url = cluster.url.clone();

@@ -17,7 +17,7 @@ pub(super) struct Known {
 
 /// See the module.
 pub(super) struct Load {
-    queries: Vec<Known>,
+    pub(super) queries: Vec<Known>,
     /// Reads a column of every partition of every table.
     pub(super) everything: Known,
 }

@@ -1,0 +1,159 @@
+//! A cluster with default settings and a prefix of its own in the store.
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
+
+use ancho_benchmarks::{clients::expect_integers, runner::FlightSqlEngine, s3::Server};
+use anyhow::{Context, ensure};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::Setup;
+use crate::{
+    cluster_status::ClusterStatus,
+    commands::{
+        apply,
+        bench::{
+            Cluster,
+            counters::{counter, executor_urls},
+            nodes,
+            settle::settle,
+            with_processes,
+        },
+        up::report,
+    },
+    connection::Connection,
+    local::{self, ClusterFile, UpOptions},
+};
+
+/// Longest wait for the cluster to get somewhere.
+pub(super) const PATIENCE: Duration = Duration::from_secs(900);
+/// Polling takes CPU time from what is measured.
+pub(super) const PAUSE: Duration = Duration::from_millis(50);
+
+pub(super) struct Running {
+    pub(super) url: String,
+    pub(super) sql: FlightSqlEngine,
+    pub(super) connection: Connection,
+    pub(super) options: UpOptions,
+    /// Its prefix, whether or not it uses the store.
+    pub(super) location: String,
+}
+
+/// Whether a cluster has `runtime.state.location`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Store {
+    With,
+    Without,
+}
+
+fn executor_flags() -> [String; 1] {
+    ["--metrics-port=0".to_owned()]
+}
+
+impl Setup<'_> {
+    /// Starts a cluster of two executors, and stops it whatever happens.
+    pub(super) async fn with_cluster<T>(
+        &self,
+        store: Store,
+        measure: impl AsyncFnOnce(&mut Running) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let name = format!("cluster-{}", Uuid::new_v4().simple());
+        let options = UpOptions {
+            data_dir: self.dir.join(&name),
+            program: Some(self.program.clone()),
+            ..Cluster { dir: self.dir, executors: 2, streams: None, keep: false }.options()
+        };
+        let measure = async |url: String, _| {
+            let mut cluster = Running {
+                sql: FlightSqlEngine::connect("ancho", &url).await?,
+                connection: Connection::open(&url).await?,
+                url,
+                options: options.clone(),
+                location: format!("s3://{}/{name}", Server::BUCKET),
+            };
+            if store == Store::With {
+                let state = json!({ "location": cluster.location, "params": self.params() });
+                cluster.apply(&json!({ "runtime": { "state": state } })).await?;
+            }
+            Box::pin(measure(&mut cluster)).await
+        };
+        Box::pin(with_processes(&options, false, &[], &executor_flags(), measure)).await
+    }
+}
+
+impl Running {
+    pub(super) async fn apply(&mut self, spec: &Value) -> anyhow::Result<()> {
+        let reply = apply::send(&mut self.connection, &spec.to_string()).await?;
+        reply.failures().next().map_or(Ok(()), |failure| Err(failure.into()))
+    }
+
+    /// Creates a table of the keys `0..rows`, with about 22 bytes a row. `key` follows the type of `k`.
+    pub(super) async fn create(&mut self, table: &str, key: &str, rows: i64) -> anyhow::Result<()> {
+        self.sql.update(&format!("CREATE TABLE {table} (k BIGINT {key}, v BIGINT, token TEXT)")).await?;
+        let values = "value, 2 * value, md5(CAST(value AS TEXT))";
+        let inserted = self.sql.update(&format!("INSERT INTO {table} SELECT {values} FROM range(0, {rows})")).await?;
+        ensure!(inserted == rows, "{inserted} of {rows} rows were inserted");
+        Ok(())
+    }
+
+    /// Waits until tables have spread and compaction has ended.
+    pub(super) async fn settle(&self) -> anyhow::Result<()> {
+        let pids: Vec<u32> = nodes(&self.options.data_dir)?.into_iter().map(|(_, pid)| pid).collect();
+        settle(&self.url, &pids).await
+    }
+
+    /// Starts further executors, and waits until each has half of an even share of the partitions and no copy is under way.
+    pub(super) async fn grow_to(&mut self, executors: usize) -> anyhow::Result<()> {
+        self.options.executors = executors;
+        local::up_with(&self.options, false, &[], &executor_flags(), &|_| {}).await.map_err(report)?;
+        self.wait("all executors have their share", |status| {
+            let all: u64 = status.tables.iter().map(|table| table.partitions).sum();
+            status.up_executors().filter(|own| 2 * own.partitions * executors as u64 >= all).count() == executors
+                && status.moves.iter().all(|moving| moving.phase == "leaving")
+        })
+        .await
+    }
+
+    /// The ID of an executor, counted from 1.
+    pub(super) async fn executor_id(&mut self, number: usize) -> anyhow::Result<String> {
+        let file = ClusterFile::read(&self.options.data_dir)?.context("the cluster has no cluster.json")?;
+        let url = format!("http://{}", file.executors[number - 1].address);
+        let status = self.connection.cluster_status().await?;
+        let found = status.up_executors().find(|executor| executor.url == url);
+        Ok(found.with_context(|| format!("executor-{number} is not up"))?.id.clone())
+    }
+
+    /// Ends an executor by SIGKILL, and deletes its directory.
+    pub(super) async fn lose_executor(&self, number: usize) -> anyhow::Result<()> {
+        let name = format!("executor-{number}");
+        local::down_some(&self.options.data_dir, Some(&[name.as_str()]), true).await?;
+        fs::remove_dir_all(self.options.data_dir.join(&name)).with_context(|| format!("remove {name}"))
+    }
+
+    /// A counter of the executor that was started last.
+    pub(super) async fn counter_of_last(&self, name: &str) -> anyhow::Result<u64> {
+        let last = executor_urls(&self.options.data_dir, self.options.executors)?.pop();
+        counter(last.as_slice(), name).await
+    }
+
+    pub(super) async fn table_bytes(&mut self) -> anyhow::Result<u64> {
+        Ok(self.connection.cluster_status().await?.tables.iter().map(|table| table.bytes).sum())
+    }
+
+    pub(super) async fn wait(&mut self, what: &str, is_there: impl Fn(&ClusterStatus) -> bool) -> anyhow::Result<()> {
+        let begun = Instant::now();
+        while !is_there(&self.connection.cluster_status().await?) {
+            ensure!(begun.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain until {what}");
+            tokio::time::sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+}
+
+/// Reads every partition of a table of [`Running::create`], and checks the answer.
+pub(super) async fn check_all(sql: &mut FlightSqlEngine, table: &str, rows: i64) -> anyhow::Result<()> {
+    let query = format!("SELECT count(*), CAST(sum(v) AS BIGINT) FROM {table} WHERE v = 2 * k");
+    expect_integers(sql, &query, &[rows, rows * (rows - 1)]).await
+}

@@ -1,0 +1,128 @@
+//! Executors that join and leave, beside a client that queries without a pause.
+use std::{
+    cell::Cell,
+    time::{Duration, Instant},
+};
+
+use ancho_benchmarks::{
+    findings::{Findings, percentile},
+    runner::FlightSqlEngine,
+};
+use anyhow::ensure;
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    MB, Setup, at_most,
+    cluster::{PATIENCE, Running, Store, check_all},
+};
+use crate::local;
+
+const SMALL_TABLES: usize = 8;
+const SMALL_ROWS: i64 = 1000;
+/// How long queries run before and after a change.
+const CALM: Duration = Duration::from_secs(2);
+/// A query of the small tables that takes longer counts as failed.
+const QUERY_LIMIT: Duration = Duration::from_secs(5);
+
+pub(super) async fn growth(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
+    let rows = setup.args.rows;
+    let measure = async |cluster: &mut Running| {
+        cluster.create("events", "", rows).await?;
+        cluster.settle().await?;
+        let (url, size) = (cluster.url.clone(), cluster.table_bytes().await? as f64 / MB);
+        let query = async |sql: &mut FlightSqlEngine| check_all(sql, "events", rows).await;
+        let (calm, ()) = beside(&url, &query, pause()).await?;
+        let growing = async {
+            let begun = Instant::now();
+            cluster.grow_to(4).await.map(|()| begun.elapsed().as_secs_f64())
+        };
+        let (times, seconds) = beside(&url, &query, growing).await?;
+        at_most(findings, &format!("two join two, {size:.0} MB: their share"), "s", seconds, 6.0);
+        let median = ("the median before", percentile(&calm, 50));
+        findings.cost("  the slowest query", "ms", percentile(&times, 100), median, Some(4.0));
+        Ok(())
+    };
+    setup.with_cluster(Store::With, measure).await
+}
+
+pub(super) async fn scale_in(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
+    let drain = async |cluster: &mut Running| {
+        let all = small_tables(cluster).await?;
+        let (url, id) = (cluster.url.clone(), cluster.executor_id(2).await?);
+        let draining = async {
+            let begun = Instant::now();
+            cluster.connection.act("ancho.drain", json!({ "executor": id }).to_string()).await?;
+            cluster
+                .wait("the executor is empty", |status| {
+                    status.moves.is_empty() && status.executors.iter().all(|own| own.id != id || own.partitions == 0)
+                })
+                .await?;
+            Ok(begun.elapsed().as_secs_f64())
+        };
+        let query = async |sql: &mut FlightSqlEngine| check_all(sql, &all, SMALL_ROWS).await;
+        at_most(findings, "drain of small tables", "s", beside(&url, &query, draining).await?.1, 5.0);
+        Ok(())
+    };
+    setup.with_cluster(Store::With, drain).await?;
+
+    let terminate = async |cluster: &mut Running| {
+        let (all, failed) = (small_tables(cluster).await?, Cell::new(0));
+        let query = async |sql: &mut FlightSqlEngine| {
+            let begun = Instant::now();
+            loop {
+                match timeout(QUERY_LIMIT, check_all(sql, &all, SMALL_ROWS)).await {
+                    Ok(answered) => return answered,
+                    Err(_) => failed.set(failed.get() + 1),
+                }
+                ensure!(begun.elapsed() < PATIENCE, "no answer for {PATIENCE:?}");
+            }
+        };
+        let stopping = async {
+            local::down_some(&cluster.options.data_dir, Some(&["executor-2"]), false).await?;
+            pause().await
+        };
+        let (times, ()) = beside(&cluster.url, &query, stopping).await?;
+        let (slowest, limit) = (percentile(&times, 100) / 1e3, QUERY_LIMIT.as_secs_f64());
+        at_most(findings, "SIGTERM with one replica: the longest wait", "s", slowest, limit);
+        findings.note(format!("{} queries were given up after {QUERY_LIMIT:?}, and sent again", failed.get()));
+        Ok(())
+    };
+    setup.with_cluster(Store::With, terminate).await
+}
+
+/// Creates tables on both executors. Returns a subquery that has the rows of one, and reads all.
+async fn small_tables(cluster: &mut Running) -> anyhow::Result<String> {
+    let mut selects = Vec::new();
+    for number in 0..SMALL_TABLES {
+        cluster.create(&format!("small_{number}"), "PRIMARY KEY", SMALL_ROWS).await?;
+        selects.push(format!("SELECT k, v FROM small_{number} WHERE k % {SMALL_TABLES} = {number}"));
+    }
+    let status = cluster.connection.cluster_status().await?;
+    ensure!(status.up_executors().all(|executor| executor.partitions > 0), "an executor has no table");
+    Ok(format!("({}) AS small", selects.join(" UNION ALL ")))
+}
+
+async fn pause() -> anyhow::Result<()> {
+    sleep(CALM).await;
+    Ok(())
+}
+
+/// Repeats a query until `work` is over. Returns its times in milliseconds, and the result of `work`.
+pub(super) async fn beside<T>(
+    url: &str,
+    query: impl AsyncFn(&mut FlightSqlEngine) -> anyhow::Result<()>,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<(Vec<f64>, T)> {
+    let (mut sql, is_over) = (FlightSqlEngine::connect("ancho", url).await?, Cell::new(false));
+    let querying = async {
+        let mut times = Vec::new();
+        while !is_over.get() {
+            let begun = Instant::now();
+            query(&mut sql).await?;
+            times.push(begun.elapsed().as_secs_f64() * 1e3);
+        }
+        anyhow::Ok(times)
+    };
+    tokio::try_join!(querying, async { work.await.inspect(|_| is_over.set(true)) })
+}
