@@ -89,11 +89,10 @@ impl Running {
         reply.failures().next().map_or(Ok(()), |failure| Err(failure.into()))
     }
 
-    /// Creates a table of the keys `0..rows`, with about 22 bytes a row. `key` follows the type of `k`.
-    pub(super) async fn create(&mut self, table: &str, key: &str, rows: i64) -> anyhow::Result<()> {
-        self.sql.update(&format!("CREATE TABLE {table} (k BIGINT {key}, v BIGINT, token TEXT)")).await?;
-        let values = "value, 2 * value, md5(CAST(value AS TEXT))";
-        let inserted = self.sql.update(&format!("INSERT INTO {table} SELECT {values} FROM range(0, {rows})")).await?;
+    /// Creates a table of [`select_rows`] with a primary key.
+    pub(super) async fn create(&mut self, table: &str, rows: i64) -> anyhow::Result<()> {
+        self.sql.update(&format!("CREATE TABLE {table} (k BIGINT PRIMARY KEY, v BIGINT, token TEXT)")).await?;
+        let inserted = self.sql.update(&format!("INSERT INTO {table} {}", select_rows(rows))).await?;
         ensure!(inserted == rows, "{inserted} of {rows} rows were inserted");
         Ok(())
     }
@@ -110,7 +109,9 @@ impl Running {
         local::up_with(&self.options, false, &[], &executor_flags(), &|_| {}).await.map_err(report)?;
         self.wait("all executors have their share", |status| {
             let all: u64 = status.tables.iter().map(|table| table.partitions).sum();
-            status.up_executors().filter(|own| 2 * own.partitions * executors as u64 >= all).count() == executors
+            // Executors count the partitions of a table's next layout too, before it has the rows.
+            all >= executors as u64
+                && status.up_executors().filter(|own| 2 * own.partitions * executors as u64 >= all).count() == executors
                 && status.moves.iter().all(|moving| moving.phase == "leaving")
         })
         .await
@@ -152,7 +153,12 @@ impl Running {
     }
 }
 
-/// Reads every partition of a table of [`Running::create`], and checks the answer.
+/// The keys `0..rows`, which are stored in about 25 bytes a row.
+pub(super) fn select_rows(rows: i64) -> String {
+    format!("SELECT value AS k, 2 * value AS v, md5(CAST(value AS TEXT)) AS token FROM range(0, {rows}) AS r(value)")
+}
+
+/// Reads every partition of a table of [`select_rows`], and checks the answer.
 pub(super) async fn check_all(sql: &mut FlightSqlEngine, table: &str, rows: i64) -> anyhow::Result<()> {
     let query = format!("SELECT count(*), CAST(sum(v) AS BIGINT) FROM {table} WHERE v = 2 * k");
     expect_integers(sql, &query, &[rows, rows * (rows - 1)]).await

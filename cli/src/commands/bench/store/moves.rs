@@ -1,12 +1,13 @@
 //! Executors that join and leave, beside a client that queries without a pause.
 use std::{
     cell::Cell,
+    fs,
     time::{Duration, Instant},
 };
 
 use ancho_benchmarks::{
     findings::{Findings, percentile},
-    runner::FlightSqlEngine,
+    runner::{FlightSqlEngine, SqlEngine},
 };
 use anyhow::ensure;
 use serde_json::json;
@@ -14,9 +15,15 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     MB, Setup, at_most,
-    cluster::{PATIENCE, Running, Store, check_all},
+    cluster::{PATIENCE, Running, Store, check_all, select_rows},
 };
-use crate::local;
+use crate::{
+    commands::bench::{
+        import::import,
+        peers::{empty_duckdb, quoted},
+    },
+    local,
+};
 
 const SMALL_TABLES: usize = 8;
 const SMALL_ROWS: i64 = 1000;
@@ -28,7 +35,12 @@ const QUERY_LIMIT: Duration = Duration::from_secs(5);
 pub(super) async fn growth(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
     let rows = setup.args.rows;
     let measure = async |cluster: &mut Running| {
-        cluster.create("events", "", rows).await?;
+        // The layout follows from the size of an import, whereas that of an `INSERT` is not known.
+        let files = tempfile::tempdir_in(setup.dir)?;
+        fs::create_dir(files.path().join("events"))?;
+        let file = quoted(&files.path().join("events/rows.parquet"));
+        empty_duckdb(files.path(), None).await?.run_update(&format!("COPY ({}) TO {file}", select_rows(rows))).await?;
+        import(&setup.program, &cluster.url, files.path(), "events", &[]).await?;
         cluster.settle().await?;
         let (url, size) = (cluster.url.clone(), cluster.table_bytes().await? as f64 / MB);
         let query = async |sql: &mut FlightSqlEngine| check_all(sql, "events", rows).await;
@@ -95,7 +107,7 @@ pub(super) async fn scale_in(setup: &Setup<'_>, findings: &mut Findings) -> anyh
 async fn small_tables(cluster: &mut Running) -> anyhow::Result<String> {
     let mut selects = Vec::new();
     for number in 0..SMALL_TABLES {
-        cluster.create(&format!("small_{number}"), "PRIMARY KEY", SMALL_ROWS).await?;
+        cluster.create(&format!("small_{number}"), SMALL_ROWS).await?;
         selects.push(format!("SELECT k, v FROM small_{number} WHERE k % {SMALL_TABLES} = {number}"));
     }
     let status = cluster.connection.cluster_status().await?;

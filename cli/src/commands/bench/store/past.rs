@@ -16,7 +16,7 @@ use super::{
 pub(super) async fn mirror(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
     let rows = setup.args.rows;
     let measure = async |publisher: &mut Running| {
-        publisher.create("orders", "PRIMARY KEY", rows).await?;
+        publisher.create("orders", rows).await?;
         publisher.settle().await?;
         publisher.sql.update("CREATE SNAPSHOT OF orders").await?;
         let mut params = setup.params();
@@ -54,7 +54,7 @@ async fn shows(mirror: &mut Running, rows: i64) -> anyhow::Result<()> {
 pub(super) async fn undo(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
     let (rows, key) = (setup.args.rows, setup.args.rows / 2);
     let measure = async |cluster: &mut Running| {
-        cluster.create("orders", "PRIMARY KEY", rows).await?;
+        cluster.create("orders", rows).await?;
         let then_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
         cluster.settle().await?;
         let size = cluster.table_bytes().await? as f64 / MB;

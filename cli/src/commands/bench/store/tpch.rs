@@ -2,7 +2,6 @@
 use std::{cell::Cell, time::Instant};
 
 use ancho_benchmarks::{
-    clients::medians,
     findings::{Findings, percentile},
     runner::{FlightSqlEngine, SuiteOptions},
     tpch::{DEFAULT_BUCKETS, GeneratedData, QUERIES, Table, schema::create_table_sql},
@@ -19,6 +18,7 @@ use crate::{
     tpch::generate,
 };
 
+const WARM_ROUNDS: usize = 5;
 const COPIED_BYTES: &str = "ancho_executor_copied_bytes_total";
 
 pub(super) async fn measure(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
@@ -26,44 +26,61 @@ pub(super) async fn measure(setup: &Setup<'_>, findings: &mut Findings) -> anyho
     let data = generate(&setup.dir.join(format!("tpch-{scale}")), scale).await?;
     let suite = SuiteOptions::new(scale, cores());
     let load = Load::judged_by(&mut peers::start_duckdb(&data.dataset(), &suite).await?).await?;
-    // The two clusters would not fit into one disk or memory at large scales.
-    let without = setup.with_cluster(Store::Without, async |cluster| local_seconds(setup, cluster, &data, &load).await);
-    let without = without.await?;
     let measure = async |cluster: &mut Running| {
-        let with = local_seconds(setup, cluster, &data, &load).await?;
-        for (step, name, aim) in [(0, "imports", 1.05), (1, "TPC-H, first runs", 1.03), (2, "TPC-H", 1.03)] {
-            findings.cost(name, "s", with[step], ("without a store", without[step]), Some(aim));
-        }
+        let compare =
+            async |without: &mut Running| all_local(setup, [&mut *cluster, without], &data, &load, findings).await;
+        setup.with_cluster(Store::Without, compare).await?;
         lose_disk(setup, cluster, &load, findings).await?;
         join(setup, cluster, &load, findings).await
     };
     setup.with_cluster(Store::With, measure).await
 }
 
-/// The times of the imports, of the first round of queries, and the median of further rounds.
-async fn local_seconds(
+/// The cluster with a store and the one without take turns.
+async fn all_local(
     setup: &Setup<'_>,
-    cluster: &mut Running,
+    mut sides: [&mut Running; 2],
     data: &GeneratedData,
     load: &Load,
-) -> anyhow::Result<[f64; 3]> {
-    let begun = Instant::now();
-    for table in Table::ALL {
-        cluster.sql.update(&create_table_sql(table, DEFAULT_BUCKETS)).await?;
-        import(&setup.program, &cluster.url, &data.dir, table.name(), &[]).await?;
-    }
-    let imports = begun.elapsed().as_secs_f64();
-    cluster.settle().await?;
-    let mut round = async |_: usize| {
-        let begun = Instant::now();
-        for query in &load.queries {
-            query.check(&mut cluster.sql).await?;
-        }
-        anyhow::Ok(begun.elapsed().as_secs_f64())
+    findings: &mut Findings,
+) -> anyhow::Result<()> {
+    let mut report = |name, [with, without]: [f64; 2], aim| {
+        findings.cost(name, "s", with, ("without a store", without), Some(aim));
     };
-    let first = round(0).await?;
-    let [warm] = medians(round).await?;
-    Ok([imports, first, warm])
+    let mut imports = [0.0; 2];
+    for table in Table::ALL {
+        for (cluster, seconds) in sides.iter_mut().zip(&mut imports) {
+            cluster.sql.update(&create_table_sql(table, DEFAULT_BUCKETS)).await?;
+            let begun = Instant::now();
+            import(&setup.program, &cluster.url, &data.dir, table.name(), &[]).await?;
+            *seconds += begun.elapsed().as_secs_f64();
+        }
+    }
+    report("imports", imports, 1.05);
+    for cluster in &mut sides {
+        cluster.settle().await?;
+    }
+    let (first, mut later) = (round(&mut sides, load).await?, Vec::new());
+    for _ in 0..WARM_ROUNDS {
+        later.push(round(&mut sides, load).await?);
+    }
+    report("TPC-H, first runs", first, 1.03);
+    let median = |side: usize| percentile(&later.iter().map(|seconds| seconds[side]).collect::<Vec<_>>(), 50);
+    report("TPC-H", [median(0), median(1)], 1.03);
+    Ok(())
+}
+
+/// The seconds that each side takes for all queries.
+async fn round(sides: &mut [&mut Running; 2], load: &Load) -> anyhow::Result<[f64; 2]> {
+    let mut seconds = [0.0; 2];
+    for (number, query) in load.queries.iter().enumerate() {
+        for side in [number % 2, 1 - number % 2] {
+            let begun = Instant::now();
+            query.check(&mut sides[side].sql).await?;
+            seconds[side] += begun.elapsed().as_secs_f64();
+        }
+    }
+    Ok(seconds)
 }
 
 /// The first executor restores what the second had.
