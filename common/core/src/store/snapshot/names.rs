@@ -71,6 +71,13 @@ pub fn file(folder: &str, id: Uuid) -> String {
     format!("{folder}/files/{id}.vortex")
 }
 
+/// What a reader needs to read a data file by ranges. It lives as long as that file, and may be missing.
+#[doc(hidden)]
+#[must_use]
+pub fn file_metadata(folder: &str, id: Uuid) -> String {
+    format!("{folder}/files/{id}.meta")
+}
+
 /// A manifest of a partition. Two manifests of one second differ by their ids.
 #[must_use]
 pub fn manifest(
