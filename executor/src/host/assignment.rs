@@ -103,6 +103,13 @@ impl Assignment {
         })
     }
 
+    /// Whether it is a copy whose source is stopping. It must not wait until it is warm. This can begin while it is copied.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_urgent(&self) -> bool {
+        self.duty == Duty::Copy && self.source.as_ref().is_some_and(|source| source.version > 0)
+    }
+
     /// Whether every committed write is somewhere else too: on another owner, or in a journal.
     #[must_use]
     pub fn is_protected(&self) -> bool {

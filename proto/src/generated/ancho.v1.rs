@@ -440,7 +440,7 @@ pub struct CopySource {
     /// The epoch under which it has the partition.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// The version that it has at least.
+    /// The version that it has at least. For a copy it is 0, or 1 if the copy is urgent because that executor is stopping.
     #[prost(uint64, tag = "3")]
     pub version: u64,
 }
