@@ -1,8 +1,6 @@
 //! Estimates of the memory that decoded rows take.
 
-use std::sync::Arc;
-
-use ancho_types::string_views::compacted;
+use ancho_types::string_views::{compacted, with_own_strings};
 use arrow::array::{ArrayRef, AsArray, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Schema};
@@ -47,12 +45,7 @@ pub(crate) fn slice_bytes(batch: &RecordBatch) -> u64 {
 
 /// A copy that holds only what its size says. A slice keeps all of a message or segment.
 pub(crate) fn detached(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
-    let copy = take(values, &UInt32Array::from_iter_values(0..values.len() as u32), None)?;
-    Ok(match copy.data_type() {
-        DataType::Utf8View => Arc::new(copy.as_string_view().gc()),
-        DataType::BinaryView => Arc::new(copy.as_binary_view().gc()),
-        _ => compacted(&copy)?.unwrap_or(copy),
-    })
+    with_own_strings(take(values, &UInt32Array::from_iter_values(0..values.len() as u32), None)?)
 }
 
 /// A segment gets all buffers of nested views, and can have only 65,535.

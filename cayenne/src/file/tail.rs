@@ -16,8 +16,7 @@ use vortex::file::OpenOptionsSessionExt;
 use super::late_timestamps::IntegerColumns;
 use super::new_file::check_content;
 use super::record::{FileRecord, Storage};
-use super::sizes::with_compact_nested;
-use super::writer::vortex_error;
+use super::writer::{stored_rows, vortex_error};
 use crate::cache::segments::{Key, Piece};
 use crate::error::{Error, Result};
 use crate::file::context::FileContext;
@@ -61,8 +60,7 @@ pub(super) fn encode_flat(
     let failed = |source| vortex_error(context, "encode", &path, source);
     let mut integers = IntegerColumns::default();
     integers.cover(rows);
-    let stored = integers.convert(schema.to_stored(rows.clone())?)?;
-    let stored = with_compact_nested(stored).map_err(|source| Error::Arrow { action: "cannot copy rows", source })?;
+    let stored = stored_rows((schema, &integers), rows.clone())?;
     let bytes = flat_file::encode(stored, &integers.schema(&schema.stored)).map_err(failed)?;
     if bytes.len() as u64 > most {
         return Ok(None);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use arrow::error::ArrowError;
 use arrow::record_batch::RecordBatch;
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use futures::{StreamExt, stream};
@@ -257,6 +258,18 @@ pub(super) fn file_dtype(
     dtype.map_err(|source| vortex_error(context, "prepare", name, source))
 }
 
+/// Rows of the table as any file holds them.
+pub(super) fn stored_rows(
+    (schema, integers): (&TableSchema, &IntegerColumns),
+    batch: RecordBatch,
+) -> Result<RecordBatch> {
+    with_compact_nested(integers.convert(schema.to_stored(batch)?)?).map_err(copy_error)
+}
+
+fn copy_error(source: ArrowError) -> Error {
+    Error::Arrow { action: "cannot copy rows", source }
+}
+
 /// Rows of the table as a file's encoder takes them.
 pub(super) fn to_vortex(
     context: &FileContext,
@@ -264,10 +277,7 @@ pub(super) fn to_vortex(
     (schema, integers): (&TableSchema, &IntegerColumns),
     batch: RecordBatch,
 ) -> Result<ArrayRef> {
-    let batch = integers.convert(schema.to_stored(batch)?)?;
-    let batch = encoder_memory::with_own_booleans(batch)
-        .and_then(with_compact_nested)
-        .map_err(|source| Error::Arrow { action: "cannot copy rows", source })?;
+    let batch = encoder_memory::with_own_booleans(stored_rows((schema, integers), batch)?).map_err(copy_error)?;
     write_session()
         .arrow()
         .from_arrow_record_batch(batch, &integers.schema(&schema.stored))

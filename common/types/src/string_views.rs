@@ -69,57 +69,85 @@ pub fn compact_if(column: ArrayRef, pays: &dyn Fn(usize) -> bool) -> ArrayRef {
 /// # Errors
 /// The column is not valid.
 pub fn compacted(column: &ArrayRef) -> Result<Option<ArrayRef>, ArrowError> {
+    map_views(column, &without_spare_text)
+}
+
+fn without_spare_text(views: ArrayRef) -> ArrayRef {
+    let held = held_bytes(views.as_ref());
+    let is_scattered = buffers(views.as_ref()).len() > 16 + held / MIN_BUFFER_BYTES;
+    compact_if(views, &|used| held - held / 8 > used || (is_scattered && used <= held))
+}
+
+/// A column of views with a new buffer of nothing but its own strings. Nested views are [`compacted`].
+///
+/// # Errors
+/// The column is not valid.
+pub fn with_own_strings(column: ArrayRef) -> Result<ArrayRef, ArrowError> {
+    Ok(match column.data_type() {
+        DataType::Utf8View => Arc::new(column.as_string_view().gc()),
+        DataType::BinaryView => Arc::new(column.as_binary_view().gc()),
+        _ => compacted(&column)?.unwrap_or(column),
+    })
+}
+
+/// The column with views whose buffers are no longer than their strings; nested ones are [`compacted`].
+/// Buffers of views that are short enough stay, as those of a dictionary do, unless they are to be copied. Those of other types always stay.
+///
+/// # Errors
+/// The column is not valid.
+pub fn compact(column: &ArrayRef, must_copy: &dyn Fn(&Buffer) -> bool) -> Result<ArrayRef, ArrowError> {
+    let is_flat = matches!(column.data_type(), DataType::Utf8View | DataType::BinaryView);
+    let change = |views: ArrayRef| {
+        let small = if is_flat { without_unshared_text(views) } else { without_spare_text(views) };
+        let copy = match small.data_type() {
+            DataType::Utf8View => copied(small.as_string_view(), must_copy),
+            _ => copied(small.as_binary_view(), must_copy),
+        };
+        copy.unwrap_or(small)
+    };
+    Ok(map_views(column, &change)?.unwrap_or_else(|| Arc::clone(column)))
+}
+
+fn without_unshared_text(views: ArrayRef) -> ArrayRef {
+    let (rows, shared) = (views.len(), held_bytes(views.as_ref()).max(1)..=MAX_SHARED_BYTES);
+    compact_if(views, &|used| rows < MIN_SHARING_ROWS || !shared.contains(&used))
+}
+
+/// The column with `change` applied to each array of views in it. `None` if that returned them all as they were.
+fn map_views(column: &ArrayRef, change: &dyn Fn(ArrayRef) -> ArrayRef) -> Result<Option<ArrayRef>, ArrowError> {
     match column.data_type() {
         DataType::Utf8View | DataType::BinaryView => {
-            let held = held_bytes(column.as_ref());
-            let is_scattered = buffers(column.as_ref()).len() > 16 + held / MIN_BUFFER_BYTES;
-            let pays = |used| held - held / 8 > used || (is_scattered && used <= held);
-            let smaller = compact_if(Arc::clone(column), &pays);
-            Ok((!Arc::ptr_eq(&smaller, column)).then_some(smaller))
+            Ok(Some(change(Arc::clone(column))).filter(|changed| !Arc::ptr_eq(changed, column)))
         }
         data_type if data_type.is_primitive() => Ok(None),
         _ => {
             let data = column.to_data();
             let mut children = data.child_data().to_vec();
-            let mut changed = false;
+            let mut is_changed = false;
             for child in &mut children {
-                if let Some(smaller) = compacted(&make_array(child.clone()))? {
-                    *child = smaller.to_data();
-                    changed = true;
+                if let Some(changed) = map_views(&make_array(child.clone()), change)? {
+                    *child = changed.to_data();
+                    is_changed = true;
                 }
             }
-            Ok(if changed { Some(make_array(data.into_builder().child_data(children).build()?)) } else { None })
+            Ok(if is_changed { Some(make_array(data.into_builder().child_data(children).build()?)) } else { None })
         }
     }
 }
 
-/// A column of views whose buffers are no longer than its strings, or a nested one that was [`compacted`]; otherwise `None`.
-/// Buffers that are short enough stay, as those of a dictionary do, unless they are to be copied.
-pub fn compact(column: &ArrayRef, must_copy: &dyn Fn(&Buffer) -> bool) -> Option<ArrayRef> {
-    if column.data_type().is_nested() {
-        return compacted(column).ok().flatten();
+/// `None` if no buffer is to be copied.
+fn copied<T: ByteViewType>(array: &GenericByteViewArray<T>, must_copy: &dyn Fn(&Buffer) -> bool) -> Option<ArrayRef> {
+    let others = [array.views().inner()].into_iter().chain(array.nulls().map(NullBuffer::buffer));
+    if !array.data_buffers().iter().chain(others).any(must_copy) {
+        return None;
     }
-    let shared = held_bytes(column.as_ref()).max(1)..=MAX_SHARED_BYTES;
-    let small = compact_if(Arc::clone(column), &|used| column.len() < MIN_SHARING_ROWS || !shared.contains(&used));
-    match small.data_type() {
-        DataType::Utf8View => Some(Arc::new(copied(small.as_string_view(), must_copy))),
-        DataType::BinaryView => Some(Arc::new(copied(small.as_binary_view(), must_copy))),
-        _ => None,
-    }
-}
-
-fn copied<T: ByteViewType>(
-    array: &GenericByteViewArray<T>,
-    must_copy: &dyn Fn(&Buffer) -> bool,
-) -> GenericByteViewArray<T> {
     let own = |buffer: &Buffer| if must_copy(buffer) { Buffer::from(buffer.as_slice()) } else { buffer.clone() };
     let nulls = array.nulls().map(|n| NullBuffer::new(BooleanBuffer::new(own(n.buffer()), n.offset(), n.len())));
     let buffers: Vec<Buffer> = array.data_buffers().iter().map(own).collect();
     #[expect(unsafe_code, reason = "validating strings again costs more than copying them")]
     // SAFETY: each part has the same bytes as that of a valid array.
-    unsafe {
-        GenericByteViewArray::new_unchecked(own(array.views().inner()).into(), buffers, nulls)
-    }
+    let copy = unsafe { GenericByteViewArray::<T>::new_unchecked(own(array.views().inner()).into(), buffers, nulls) };
+    Some(Arc::new(copy))
 }
 
 /// The schema with binary in place of string views, if it has those and only flat columns.
@@ -205,7 +233,11 @@ mod tests {
         let lists: ArrayRef = Arc::new(ListArray::new(field, OffsetBuffer::from_lengths([1; 100]), texts, None));
         let held = |column: &ArrayRef| held_bytes(&make_array(column.to_data().child_data()[0].clone()));
         for column in [structs, lists] {
-            assert!(compact(&column, &|_| false).is_none());
+            assert!(Arc::ptr_eq(&compact(&column, &|_| false).unwrap(), &column));
+            let copy = compact(&column, &|_| true).unwrap();
+            let text = |column: &ArrayRef| column.to_data().child_data()[0].buffers()[1].as_ptr();
+            assert_eq!(&copy, &column);
+            assert_ne!(text(&copy), text(&column));
             let rows = Vec::from_iter((0..100).map(|row| column.slice(row, 1)));
             let joined = concat(&Vec::from_iter(rows.iter().map(AsRef::as_ref))).unwrap();
             let small = compact(&joined, &|_| false).unwrap();

@@ -8,7 +8,7 @@ use ancho_common::{
 use arrow::{
     array::{Array, ArrayData, ArrayRef, MutableArrayData, RecordBatch, make_array},
     buffer::{BooleanBuffer, Buffer, NullBuffer},
-    datatypes::SchemaRef,
+    datatypes::{DataType, SchemaRef},
     error::ArrowError,
     ipc::{convert::try_schema_from_ipc_buffer, reader::StreamDecoder, writer::StreamWriter},
 };
@@ -65,14 +65,8 @@ fn strings_as_binary(decoder: &mut StreamDecoder, stream: &mut Buffer) -> Result
 
 /// Validating strings costs more than copying them, and the decoder has done it. These kernels do not repeat it.
 fn copied_column(column: &ArrayRef, must_copy: &dyn Fn(&Buffer) -> bool) -> Result<ArrayRef, ArrowError> {
-    // A nested column has more to copy than its strings, which its sender has compacted.
-    if !column.data_type().is_nested()
-        && let Some(views) = string_views::compact(column, must_copy)
-    {
-        return Ok(views);
-    }
-    let data = column.to_data();
-    if !data.data_type().is_string() {
+    let data = string_views::compact(column, must_copy)?.to_data();
+    if !matches!(data.data_type(), DataType::Utf8 | DataType::LargeUtf8) {
         return copied(&data, must_copy).map(make_array);
     }
     let mut copy = MutableArrayData::new(vec![&data], false, data.len());
@@ -80,7 +74,11 @@ fn copied_column(column: &ArrayRef, must_copy: &dyn Fn(&Buffer) -> bool) -> Resu
     Ok(make_array(copy.freeze()))
 }
 
+/// Copies the buffers that [`string_views::compact`] leaves: all but those of views.
 fn copied(data: &ArrayData, must_copy: &dyn Fn(&Buffer) -> bool) -> Result<ArrayData, ArrowError> {
+    if matches!(data.data_type(), DataType::Utf8View | DataType::BinaryView) {
+        return Ok(data.clone());
+    }
     let copy = |buffer: &Buffer| if must_copy(buffer) { Buffer::from(buffer.as_slice()) } else { buffer.clone() };
     let nulls = data.nulls().map(|n| NullBuffer::new(BooleanBuffer::new(copy(n.buffer()), n.offset(), n.len())));
     let children = data.child_data().iter().map(|child| copied(child, must_copy)).collect::<Result<_, _>>()?;
@@ -94,9 +92,27 @@ fn copied(data: &ArrayData, must_copy: &dyn Fn(&Buffer) -> bool) -> Result<Array
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{Int64Array, StringArray, StringViewArray};
+    use arrow::{
+        array::{Int64Array, ListArray, StringArray, StringViewArray},
+        buffer::OffsetBuffer,
+        datatypes::Field,
+    };
 
     use super::*;
+
+    #[test]
+    fn nested_views_do_not_keep_their_message() {
+        let texts: StringViewArray = (0..300).map(|row| (row % 3 != 0).then(|| format!("{row:20}"))).collect();
+        let item = Arc::new(Field::new("item", DataType::Utf8View, true));
+        let lists = ListArray::new(item, OffsetBuffer::from_lengths([3; 100]), Arc::new(texts), None);
+        let batch = RecordBatch::try_from_iter([("lists", Arc::new(lists) as ArrayRef)]).unwrap();
+        let mut writer = StreamWriter::try_new(Vec::new(), &batch.schema()).unwrap();
+        writer.write(&batch).unwrap();
+        let ipc = Bytes::from(writer.into_inner().unwrap());
+        let decoded = decode(ipc.clone()).unwrap();
+        assert!(ipc.is_unique());
+        assert_eq!(decoded, [batch]);
+    }
 
     #[tokio::test]
     async fn small_and_big_messages_decode_and_cut_ones_are_refused() {

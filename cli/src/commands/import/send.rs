@@ -1,16 +1,10 @@
 //! Rows into a table by Flight SQL bulk ingestion, as one write.
-use std::sync::Arc;
-
 use ancho_common::{
     error::{Error, Result},
     ipc::string_views,
 };
 use ancho_scheduler::frontend::ingest_options::END_MARKER;
-use arrow::{
-    array::{ArrayRef, RecordBatch},
-    buffer::Buffer,
-    datatypes::SchemaRef,
-};
+use arrow::{array::RecordBatch, buffer::Buffer, datatypes::SchemaRef};
 use arrow_flight::{
     FlightData, FlightDescriptor,
     encode::{DictionaryHandling, FlightDataEncoderBuilder},
@@ -93,14 +87,15 @@ pub(super) fn pieces(batch: &RecordBatch) -> Result<Vec<RecordBatch>> {
 fn compact(batch: &RecordBatch) -> Result<RecordBatch> {
     // The size of a batch counts whole allocations.
     let is_slice = |buffer: &Buffer| buffer.capacity() > 2 * buffer.len();
-    let own = |column: &ArrayRef| string_views::compact(column, &is_slice).unwrap_or_else(|| Arc::clone(column));
-    let columns = batch.columns().iter().map(own);
-    Ok(RecordBatch::try_new(batch.schema(), columns.collect())?)
+    let columns = batch.columns().iter().map(|column| string_views::compact(column, &is_slice));
+    Ok(RecordBatch::try_new(batch.schema(), columns.collect::<Result<_, _>>()?)?)
 }
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::StringViewArray;
+    use std::sync::Arc;
+
+    use arrow::array::{ArrayRef, StringViewArray};
 
     use super::*;
 

@@ -1,10 +1,10 @@
 //! Numbers the groups of an aggregate, from 0 without gaps.
 use std::{ops::Range, sync::Arc};
 
-use ancho_core::ipc::string_views::{allocated_bytes, compact_if, compacted, used_bytes};
+use ancho_core::ipc::string_views::{allocated_bytes, compact_if, used_bytes, with_own_strings};
 use ancho_kernels::groups::WordTable;
 use arrow::{
-    array::{Array, ArrayRef, AsArray, UInt32Array},
+    array::{Array, ArrayRef, UInt32Array},
     compute::{concat, interleave, take},
     datatypes::{DataType, Schema, SchemaRef},
 };
@@ -287,10 +287,5 @@ pub(super) fn copy_of(column: &ArrayRef, rows: Range<usize>) -> Result<ArrayRef>
 }
 
 fn gather(column: &ArrayRef, rows: &UInt32Array) -> Result<ArrayRef> {
-    let taken = take(column.as_ref(), rows, None)?;
-    Ok(match taken.data_type() {
-        DataType::Utf8View => Arc::new(taken.as_string_view().gc()),
-        DataType::BinaryView => Arc::new(taken.as_binary_view().gc()),
-        _ => compacted(&taken)?.unwrap_or(taken),
-    })
+    Ok(with_own_strings(take(column.as_ref(), rows, None)?)?)
 }

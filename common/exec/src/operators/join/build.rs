@@ -81,7 +81,7 @@ impl Collected {
     pub(super) fn push(&mut self, batch: &RecordBatch) -> Result<bool> {
         let mut columns = batch.columns().to_vec();
         if text_bytes(&columns) > 2 * columns.iter().map(|column| used_bytes(column.as_ref())).sum::<usize>() {
-            columns = columns.into_iter().map(detached).collect();
+            columns = columns.into_iter().map(detached).collect::<Result<_>>()?;
         }
         self.bytes += text_bytes(&columns);
         let batch = batch_of(batch.schema_ref(), columns, batch.num_rows())?;

@@ -1,7 +1,7 @@
 //! Copies chosen rows of a join's inputs into a batch.
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
-use ancho_core::ipc::string_views::{allocated_bytes, buffers, compact, compact_if};
+use ancho_core::ipc::string_views::{allocated_bytes, buffers, compact_if, compacted};
 use arrow::{
     array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array},
     buffer::BooleanBuffer,
@@ -65,7 +65,7 @@ impl Sources<'_> {
         &self,
         schema: &SchemaRef,
         columns: &[ColumnIndex],
-        finish: fn(ArrayRef) -> ArrayRef,
+        finish: fn(ArrayRef) -> Result<ArrayRef>,
     ) -> Result<RecordBatch> {
         let mut arrays: Vec<ArrayRef> = Vec::with_capacity(columns.len());
         for (column, field) in columns.iter().zip(schema.fields()) {
@@ -80,7 +80,7 @@ impl Sources<'_> {
             };
             arrays.push(match rows {
                 Rows::All(batch) => Arc::clone(batch.column(column.index)),
-                Rows::At(batch, indices) => finish(taken(batch.column(column.index).as_ref(), indices)?),
+                Rows::At(batch, indices) => finish(taken(batch.column(column.index).as_ref(), indices)?)?,
                 Rows::Nulls => new_null_array(field.data_type(), self.rows),
             });
         }
@@ -148,17 +148,17 @@ pub(super) fn holds(condition: &ArrayRef) -> Result<BooleanBuffer> {
 }
 
 /// The same values, in new buffers if they are views that use less than half of theirs, or nested ones with text to spare.
-pub(super) fn detached(array: ArrayRef) -> ArrayRef {
+pub(super) fn detached(array: ArrayRef) -> Result<ArrayRef> {
     if array.data_type().is_nested() {
-        return compact(&array, &|_| false).unwrap_or(array);
+        return Ok(compacted(&array)?.unwrap_or(array));
     }
     let allocated = allocated_bytes(array.as_ref());
-    compact_if(array, &|used| allocated > 2 * used)
+    Ok(compact_if(array, &|used| allocated > 2 * used))
 }
 
-fn shared(array: ArrayRef) -> ArrayRef {
+fn shared(array: ArrayRef) -> Result<ArrayRef> {
     let is_small = !array.data_type().is_nested() && allocated_bytes(array.as_ref()) <= SHARED_BYTES;
-    if is_small { array } else { detached(array) }
+    if is_small { Ok(array) } else { detached(array) }
 }
 
 #[cfg(test)]

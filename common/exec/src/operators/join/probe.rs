@@ -1,5 +1,5 @@
 //! Matches batches of the probe side against a build side, in steps of bounded work and, given keys, in their order.
-use std::{convert::identity, ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc};
 
 use ancho_kernels::points::{self, Scan};
 use arrow::{
@@ -279,7 +279,7 @@ impl<'a> Probe<'a> {
     fn filtered(&mut self, pairs: Pairs, filter: Option<&JoinFilter>) -> Result<Pairs> {
         let Some(filter) = filter.filter(|_| !pairs.probe.is_empty()) else { return Ok(pairs) };
         self.tested += pairs.probe.len();
-        let operands = self.sources(&pairs).batch(filter.schema(), filter.column_indices(), identity)?;
+        let operands = self.sources(&pairs).batch(filter.schema(), filter.column_indices(), Ok)?;
         let holds = holds(&filter.expression().evaluate(&operands)?.into_array(operands.num_rows())?)?;
         let kept = holds.count_set_bits();
         if kept == holds.len() {

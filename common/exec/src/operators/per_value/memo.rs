@@ -104,7 +104,7 @@ impl Shared {
             memory::check_slice("a function", strings.values().len() as u64, strings.len())?;
         }
         // Few rows must not carry all results to other operators and tasks.
-        Ok(string_views::compact(&results, &|_| false).unwrap_or(results))
+        Ok(string_views::compact(&results, &|_| false)?)
     }
 }
 

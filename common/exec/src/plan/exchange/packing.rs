@@ -142,7 +142,7 @@ impl Writer {
                 self.strings(strings);
             }
         } else {
-            let column = string_views::compact(column, &|_| false).unwrap_or_else(|| Arc::clone(column));
+            let column = string_views::compact(column, &|_| false)?;
             let batch = RecordBatch::try_from_iter_with_nullable([("", column, true)])?;
             let mut stream = StreamWriter::try_new(&mut self.bytes, batch.schema_ref())?;
             stream.write(&batch)?;
@@ -236,7 +236,7 @@ impl<'a> Reader<'a> {
         }
         let codes = Int64Array::try_new(widened(codes, size_of::<i64>(), rows)?.into(), nulls)?;
         let column = take(&self.strings(None)?.gc(), &codes, None)?;
-        Ok(string_views::compact(&column, &|_| false).unwrap_or(column))
+        Ok(string_views::compact(&column, &|_| false)?)
     }
 
     /// Contiguous strings are validated all at once, which is much faster than view by view.

@@ -1,6 +1,4 @@
 //! Written rows as Arrow IPC streams, LZ4-compressed between hosts.
-use std::sync::Arc;
-
 use ancho_core::{
     error::{Error, Result},
     ipc::string_views,
@@ -95,8 +93,10 @@ fn encoded_bytes(column: &ArrayRef) -> usize {
 pub(super) fn own_texts(batch: &RecordBatch, is_split: bool) -> Result<RecordBatch> {
     // A part waits for others, and must not keep a whole message alive meanwhile.
     let must_copy = |buffer: &Buffer| is_split && buffer.capacity() > 2 * buffer.len();
-    let own = |column: &ArrayRef| string_views::compact(column, &must_copy).unwrap_or_else(|| Arc::clone(column));
-    RecordBatch::try_new(batch.schema(), batch.columns().iter().map(own).collect())
+    let columns = batch.columns().iter().map(|column| string_views::compact(column, &must_copy));
+    columns
+        .collect::<Result<Vec<_>, ArrowError>>()
+        .and_then(|columns| RecordBatch::try_new(batch.schema(), columns))
         .map_err(|e| Error::internal(format!("rows cannot be made compact: {e}")))
 }
 
@@ -106,6 +106,8 @@ fn failed(error: ArrowError) -> Error {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use arrow::{
         array::{Int64Array, ListArray, StringViewArray, UInt32Array},
         buffer::OffsetBuffer,

@@ -1,6 +1,4 @@
 //! Converts to and from the messages of the stable scan protocol.
-use std::sync::Arc;
-
 use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
@@ -9,8 +7,8 @@ use ancho_core::{
 };
 use ancho_proto::v1;
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions},
-    datatypes::{DataType, SchemaRef},
+    array::{RecordBatch, RecordBatchOptions},
+    datatypes::SchemaRef,
     error::ArrowError,
     ipc::writer::StreamWriter,
 };
@@ -143,13 +141,9 @@ pub fn encode_rows(batch: &RecordBatch) -> Result<Vec<v1::StableScanReply>> {
 /// An IPC stream of one batch.
 pub(crate) fn to_ipc(batch: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
     // Views keep the bytes of rows that were filtered out.
-    let compact = |column: &ArrayRef| match column.data_type() {
-        DataType::Utf8View => Arc::new(column.as_string_view().gc()) as ArrayRef,
-        DataType::BinaryView => Arc::new(column.as_binary_view().gc()) as ArrayRef,
-        _ => string_views::compact(column, &|_| false).unwrap_or_else(|| Arc::clone(column)),
-    };
+    let columns =
+        batch.columns().iter().cloned().map(string_views::with_own_strings).collect::<Result<_, ArrowError>>()?;
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows())).with_match_field_names(false);
-    let columns = batch.columns().iter().map(compact).collect();
     let batch = RecordBatch::try_new_with_options(batch.schema(), columns, &options)?;
     let mut writer = StreamWriter::try_new(Vec::new(), &batch.schema())?;
     writer.write(&batch)?;
@@ -158,8 +152,10 @@ pub(crate) fn to_ipc(batch: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use ancho_core::{error::ErrorKind, ipc};
-    use arrow::datatypes::{Field, Schema};
+    use arrow::datatypes::{DataType, Field, Schema};
 
     use super::*;
 
