@@ -106,10 +106,7 @@ impl Folder {
         // It stays: whoever removed it would let in one that waits for it and one that makes it anew.
         let lock = File::options().create(true).truncate(false).write(true).open(path.with_added_extension("lock"))?;
         lock.lock()?;
-        let found = match self.read_versioned(key) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => None,
-            found => Some(found?.1),
-        };
+        let found = unless_missing(self.read_versioned(key))?.map(|(_, version)| version);
         if found.as_ref() != there {
             return Ok(Conditional::Refused);
         }

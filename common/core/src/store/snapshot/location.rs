@@ -248,6 +248,10 @@ mod tests {
         store.remove("gone").await.unwrap();
         assert!(store.remove("locked").await.unwrap_err().message.contains("403"));
         assert_eq!(*deleted.lock(), ["/bucket/p/a%26b", "/bucket/p/gone"]);
+
+        let keys: Vec<String> = (0..500).map(|number| format!("{number}-locked")).collect();
+        let refusal = store.remove_all(&keys).await.unwrap_err().message;
+        assert!(refusal.contains("403") && refusal.contains("499 more") && refusal.len() < 1000, "{refusal}");
     }
 
     #[test]

@@ -242,7 +242,7 @@ impl SnapshotStore {
     pub async fn look(&self, key: &str) -> Result<Option<Listed>> {
         let found = match &self.backend {
             Backend::Folder(folder) => self.on_disk(folder, key, |folder, key| folder.look(key)).await,
-            Backend::Bucket { store, .. } => {
+            Backend::Bucket { store, prefix } => {
                 let meta = async {
                     match store.head(&self.path(key)?).await {
                         // Only an answer with a body says why.
@@ -250,12 +250,7 @@ impl SnapshotStore {
                         meta => meta,
                     }
                 };
-                let listed = |meta: object_store::ObjectMeta| Listed {
-                    key: key.to_owned(),
-                    bytes: meta.size,
-                    modified_ms: u64::try_from(meta.last_modified.timestamp_millis()).unwrap_or(0),
-                };
-                meta.await.map(listed).map_err(|e| self.failed("looking at", key, e))
+                meta.await.map(|meta| bulk::listed(prefix, &meta)).map_err(|e| self.failed("looking at", key, e))
             }
         };
         missing_is_none(found)

@@ -6,7 +6,7 @@ use futures::{
     future::ready,
     stream::{self, BoxStream},
 };
-use object_store::{ObjectMeta, path::Path};
+use object_store::{Error as StoreError, ObjectMeta, path::Path};
 
 use super::{Backend, Listed, SnapshotStore, missing_is_none};
 use crate::{
@@ -68,7 +68,7 @@ impl SnapshotStore {
                 let paths: Vec<_> = keys.iter().map(|key| self.path(key)).collect();
                 let mut outcomes = store.delete_stream(stream::iter(paths).boxed());
                 while let Some(outcome) = outcomes.next().await {
-                    missing_is_none(outcome.map_err(|e| self.failed("removing", &what, e)))?;
+                    missing_is_none(outcome.map_err(|e| self.failed("removing", &what, with_path(e, &what))))?;
                 }
                 Ok(())
             }
@@ -96,7 +96,18 @@ impl SnapshotStore {
     }
 }
 
-fn listed(prefix: &Path, meta: &ObjectMeta) -> Listed {
+/// The refusal of a batch would name all its keys before the reason.
+fn with_path(mut error: StoreError, short: &str) -> StoreError {
+    if let StoreError::PermissionDenied { path, .. }
+    | StoreError::Unauthenticated { path, .. }
+    | StoreError::AlreadyExists { path, .. } = &mut error
+    {
+        short.clone_into(path);
+    }
+    error
+}
+
+pub(super) fn listed(prefix: &Path, meta: &ObjectMeta) -> Listed {
     let key = match meta.location.prefix_match(prefix) {
         Some(parts) => parts.map(|part| part.as_ref().to_owned()).collect::<Vec<_>>().join("/"),
         None => meta.location.to_string(),
