@@ -3,7 +3,10 @@
 use anyhow::ensure;
 use serde::Serialize;
 
-use crate::measure::{Better, Measure};
+use crate::{
+    measure::{Better, Measure},
+    outln,
+};
 
 /// What a run has found so far.
 #[derive(Debug, Default, Serialize)]
@@ -33,7 +36,7 @@ impl Findings {
 
     fn add(&mut self, measure: Measure) {
         let measure = Measure { aim: measure.aim.filter(|_| !measure.ratio().is_nan()), ..measure };
-        println!("{}{}", measure.line(), if measure.reached() == Some(true) { "  (met)" } else { "" });
+        outln!("{}{}", measure.line(), if measure.reached() == Some(true) { "  (met)" } else { "" });
         self.measures.push(measure);
     }
 
@@ -52,7 +55,7 @@ impl Findings {
 
     /// Adds a remark that does not fail the run.
     pub fn note(&mut self, text: String) {
-        println!("note: {text}");
+        outln!("note: {text}");
         self.notes.push(text);
     }
 
@@ -62,7 +65,7 @@ impl Findings {
             Ok(value) => Some(value),
             Err(error) => {
                 let text = format!("{section}: {error:#}");
-                println!("FAILED {text}");
+                outln!("FAILED {text}");
                 self.failures.push(text);
                 None
             }
@@ -75,7 +78,7 @@ impl Findings {
     /// A section failed. A missed aim is no error.
     pub fn conclude(&self) -> anyhow::Result<()> {
         let count = |reached| self.measures.iter().filter(|measure| measure.reached() == Some(reached)).count();
-        println!("aims: {} met, {} missed; failures: {}", count(true), count(false), self.failures.len());
+        outln!("aims: {} met, {} missed; failures: {}", count(true), count(false), self.failures.len());
         ensure!(self.failures.is_empty(), "{}", self.failures.join("; "));
         Ok(())
     }

@@ -49,6 +49,8 @@ mod measure;
 #[doc(hidden)]
 pub mod namespaces;
 #[cfg(not(feature = "no-bench"))]
+mod output;
+#[cfg(not(feature = "no-bench"))]
 mod peer;
 #[cfg(not(feature = "no-bench"))]
 pub mod postgres;

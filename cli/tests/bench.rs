@@ -62,6 +62,18 @@ fn dashboard_is_listed_with_the_other_benchmarks_and_reads_its_flags() {
 }
 
 #[test]
+fn a_closed_pipe_is_no_failure() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
+    command.args("bench control --executors 10 --partitions 100 --json report.json".split(' '));
+    let output = command.current_dir(dir.path()).stdout(writer).output().expect("the binary starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(dir.path().join("report.json").exists());
+}
+
+#[test]
 fn a_condition_that_a_peer_would_not_share_is_refused() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
     let output =

@@ -65,7 +65,6 @@ pub struct StoreProxy {
 struct Shared {
     fault: Mutex<Fault>,
     lost: AtomicUsize,
-    puts: AtomicUsize,
     /// Requests that the present fault has counted.
     counted: AtomicUsize,
     held: Mutex<HeldWrites>,
@@ -176,7 +175,6 @@ impl StoreProxy {
         let shared = Arc::new(Shared {
             fault: Mutex::new(Fault::None),
             lost: AtomicUsize::new(0),
-            puts: AtomicUsize::new(0),
             counted: AtomicUsize::new(0),
             held: Mutex::default(),
             server: server.to_owned(),
@@ -219,10 +217,10 @@ impl StoreProxy {
         self.shared.counted.load(Ordering::SeqCst)
     }
 
-    /// Objects that were written, or tried to be, so far.
+    /// Requests that wrote an object or a part of one, or tried to, so far.
     #[must_use]
     pub fn writes(&self) -> usize {
-        self.shared.puts.load(Ordering::SeqCst)
+        self.traffic().writes as usize
     }
 
     /// All that has passed so far.
@@ -296,9 +294,6 @@ impl Shared {
         let is_write = head.starts_with("PUT ");
         let conditional = is_write && (lower.contains("\r\nif-match:") || lower.contains("\r\nif-none-match:"));
         let is_conditional_read = head.starts_with("GET ") && lower.contains("\r\nif-match:");
-        if is_write {
-            self.puts.fetch_add(1, Ordering::SeqCst);
-        }
         let length = header(&lower, "content-length").map_or(Ok(0), str::parse::<usize>)?;
         let mut body = rest;
         (&mut *client).take(length.saturating_sub(body.len()) as u64).read_to_end(&mut body).await?;

@@ -9,6 +9,7 @@ use std::{
 use ancho_benchmarks::{
     aged::{AgedBench, Table},
     findings::Findings,
+    out, outln,
     runner::{DuckDbEngine, Observations, SqlEngine},
     tpch::DEFAULT_BUCKETS,
 };
@@ -129,7 +130,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let (dir, program) = (args.output.dir()?, program(args.binary.as_deref())?);
     let setup = Setup { args: &args, dir: &dir, program };
     let (rows, cores, executors, mib) = (args.rows, cores(), args.executors, args.memory >> 20);
-    println!(
+    outln!(
         "{rows} rows, {cores} cores, {executors} executors of {mib} MiB; Ancho, what it is compared with, ratio, aim"
     );
     let mut figures = Figures::default();
@@ -140,7 +141,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
             if result.as_ref().is_err_and(|error| error.is::<Stopped>()) {
                 return result;
             }
-            print!("{observed}");
+            out!("{observed}");
             figures.findings.check(&name, result);
             figures.sections.insert(name, observed);
         }

@@ -1,6 +1,7 @@
 //! `ancho bench control`: the real cluster state, placement and leases, driven by simulated executors.
 use std::path::PathBuf;
 
+use ancho_benchmarks::outln;
 use ancho_scheduler::sessions::scale::{self, Size};
 use clap::builder::RangedU64ValueParser;
 
@@ -41,9 +42,9 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let small = tokio::task::spawn_blocking(|| scale::run(Size::SMALL)).await??;
     let large = tokio::task::spawn_blocking(move || scale::run(chosen)).await??;
     let title = |size: Size| format!("{} executors, {} partitions", size.executors, size.partitions);
-    println!("{:<52}{:>34}{:>34}", "", title(small.size), title(large.size));
+    outln!("{:<52}{:>34}{:>34}", "", title(small.size), title(large.size));
     for ((label, few), (_, many)) in small.rows().into_iter().zip(large.rows()) {
-        println!("{label:<52}{few:>34}{many:>34}");
+        outln!("{label:<52}{few:>34}{many:>34}");
     }
     match &args.json {
         Some(file) => write_file(file, &(serde_json::to_string_pretty(&[small, large])? + "\n")),

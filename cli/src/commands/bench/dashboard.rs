@@ -10,6 +10,7 @@ use ancho_benchmarks::{
     dataset::Dataset,
     events::{Suite, generate_suite},
     findings::Findings,
+    outln,
     python::PythonEnv,
     runner::{Conditions, DuckDbEngine, SqlEngine, SuiteOptions, Workload, run_under},
     short::{DEFAULT_ROWS, ShortBench, ShortOptions},
@@ -108,7 +109,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await??;
     let setup = Setup { args: &args, dir: &dir, program, python };
     let (scale, cores, executors, mib) = (args.scale, cores(), args.executors, args.memory >> 20);
-    println!(
+    outln!(
         "scale {scale}, {cores} cores, {executors} executors of {mib} MiB; Ancho, what it is compared with, ratio, aim"
     );
     let mut findings = Findings::default();

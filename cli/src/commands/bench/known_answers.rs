@@ -1,12 +1,12 @@
 //! TPC-H queries whose answers are known from another engine, run round and round beside whatever is measured.
-use std::cell::Cell;
-
 use ancho_benchmarks::{
     compare::{DiffOptions, RowSet, diff_with},
     runner::{FlightSqlEngine, SqlEngine},
     tpch::{QUERIES, Table},
 };
 use anyhow::{Context, anyhow};
+
+use super::beside::beside;
 
 /// A query and its answer.
 pub(super) struct Known {
@@ -45,23 +45,13 @@ impl Load {
         Ok(Self { queries, everything: Known::ask(judge, sums.join(" UNION ALL "), DiffOptions::default()).await? })
     }
 
-    /// Runs until `work` and a round are over, and says how many queries that were. The first that fails, or is wrong, ends both.
+    /// Runs whole rounds [`beside`] `work`, and returns the times of the queries. A wrong answer is a failure.
     pub(super) async fn beside(
         &self,
         url: &str,
         work: impl Future<Output = anyhow::Result<()>>,
-    ) -> anyhow::Result<usize> {
-        let (mut cluster, over) = (FlightSqlEngine::connect("ancho", url).await?, Cell::new(false));
-        let querying = async {
-            let mut count = 0;
-            while !over.get() {
-                for query in &self.queries {
-                    query.check(&mut cluster).await?;
-                }
-                count += self.queries.len();
-            }
-            Ok(count)
-        };
-        Ok(tokio::try_join!(querying, async { work.await.map(|()| over.set(true)) })?.0)
+    ) -> anyhow::Result<Vec<f64>> {
+        let query = async |sql: &mut FlightSqlEngine, number: usize| self.queries[number].check(sql).await;
+        Ok(beside(url, self.queries.len(), query, work).await?.0)
     }
 }

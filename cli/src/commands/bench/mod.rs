@@ -1,5 +1,6 @@
 //! `ancho bench`: a cluster measured, next to peers on the same data and the same cores.
 mod aged;
+mod beside;
 mod conditions;
 mod control;
 mod counters;
@@ -11,6 +12,7 @@ mod known_answers;
 mod load;
 mod partitions;
 mod parts;
+mod peak_memory;
 mod peers;
 mod recovery;
 mod refresh;
@@ -50,6 +52,8 @@ use crate::{
     local::{self, ClusterFile, Host, UpOptions},
     tpch,
 };
+
+const MB: f64 = 1e6;
 
 /// What to measure.
 #[derive(Debug, Subcommand)]
@@ -342,6 +346,13 @@ async fn stop_cluster(cluster_dir: &Path, keep: bool) -> anyhow::Result<()> {
         fs::remove_dir_all(cluster_dir).with_context(|| format!("remove {}", cluster_dir.display()))?;
     }
     stopped.map(drop)
+}
+
+/// Ends the second executor by SIGKILL, and deletes its directory.
+async fn lose_executor(cluster_dir: &Path) -> anyhow::Result<()> {
+    const NAME: &str = "executor-2";
+    local::down_some(cluster_dir, Some(&[NAME]), true).await?;
+    fs::remove_dir_all(cluster_dir.join(NAME)).with_context(|| format!("remove {NAME}"))
 }
 
 /// The names and process ids of a cluster's nodes, the schedulers first.

@@ -6,6 +6,7 @@ use std::{
 
 use ancho_benchmarks::{
     dataset::{Benchmark, Dataset, DatasetTable},
+    outln,
     runner::{DuckDbEngine, SqlEngine, SuiteOptions, Workload, record, stored_bytes},
     tpch::{Table, parquet::write_part, schema::create_table_sql},
 };
@@ -56,7 +57,7 @@ pub(super) async fn measure(
     let mut peers = Vec::new();
     if with_duckdb {
         peers.push(until_signal(parts.record_duckdb(suite, options)).await?);
-        println!();
+        outln!();
     }
     let start_peers = async |_: Vec<PathBuf>| anyhow::Ok(peers);
     suite.measure(dir, Tables::Parts(&parts), buckets, Workload::Tpch, options, start_peers).await

@@ -12,6 +12,7 @@ use std::{
 use ancho_benchmarks::{
     dataset::Benchmark,
     findings::Findings,
+    outln,
     runner::SuiteOptions,
     scale_out::{CpuLimit, Curve, ScaleOut, ScaleOutReport, chart, default_quota},
     tpch::{DEFAULT_BUCKETS, GeneratedData, QUERIES},
@@ -239,7 +240,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let (dir, limit) = (args.output.dir()?, args.limit(&mut findings)?);
     let network = args.bandwidth.map_or_else(|| "loopback".to_owned(), |mbit| format!("{mbit} Mbit/s"));
     let conditions = format!("TPC-H at scale {}; {limit}; {network}", args.scale);
-    println!("{conditions}");
+    outln!("{conditions}");
     let data = generate(&dir, args.scale).await?;
     let mut bench = Bench {
         args: &args,

@@ -1,16 +1,33 @@
-//! Waits until a cluster has no background work.
+//! Waits until a cluster has got somewhere, or has no background work.
 use std::time::{Duration, Instant};
 
 use ancho_benchmarks::scale_out::cpu_seconds;
 use anyhow::ensure;
 
-use crate::connection::Connection;
+use crate::{cluster_status::ClusterStatus, connection::Connection};
 
+/// Longest wait for the cluster to get somewhere.
+pub(super) const PATIENCE: Duration = Duration::from_secs(900);
 /// A cluster has settled after this long without a move or other work.
 const QUIET: Duration = Duration::from_secs(3);
 /// An executor that uses more CPU seconds in a second is copying or compacting.
 const IDLE_CPU: f64 = 0.1;
 const TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// Asks for the status after each `pause`, until it shows `what`.
+pub(super) async fn wait(
+    connection: &mut Connection,
+    pause: Duration,
+    what: &str,
+    is_there: impl Fn(&ClusterStatus) -> bool,
+) -> anyhow::Result<()> {
+    let begun = Instant::now();
+    while !is_there(&connection.cluster_status().await?) {
+        ensure!(begun.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain until {what}");
+        tokio::time::sleep(pause).await;
+    }
+    Ok(())
+}
 
 /// Waits until tables have spread, partitions have moved and compaction has ended. `pids` has the scheduler first.
 pub(super) async fn settle(url: &str, pids: &[u32]) -> anyhow::Result<()> {

@@ -5,6 +5,7 @@ use std::{
 };
 
 use ancho_benchmarks::{
+    outln,
     python::PythonEnv,
     short::{DEFAULT_ROWS, ShortBench, ShortOptions},
     tpch::DEFAULT_BUCKETS,
@@ -81,7 +82,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         let work_dir = work_dir.path().to_owned();
         let options = ShortOptions { url: url.clone(), work_dir, cores, rows, duration: args.duration };
         let mut bench = ShortBench::connect(options, python).await?;
-        println!("{rows} rows, {cores} cores, {executors} executors; Ancho, what it is compared with, ratio, aim");
+        outln!("{rows} rows, {cores} cores, {executors} executors; Ancho, what it is compared with, ratio, aim");
         let limit = PATIENCE + args.duration * 20;
         for section in Section::value_variants() {
             if args.only.is_empty() || args.only.contains(section) {

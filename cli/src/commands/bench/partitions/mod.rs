@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_benchmarks::findings::Findings;
+use ancho_benchmarks::{findings::Findings, outln};
 use anyhow::{Context, ensure};
 
 use self::{
@@ -63,7 +63,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     };
     let (few, many) = (options("few"), options("many"));
     let rows = i64::from(args.partitions) * ROWS_PER_PARTITION;
-    println!("{rows} rows in {} partitions, {} cores, 2 executors, {OPEN_FILES} open files", args.partitions, cores());
+    outln!("{rows} rows in {} partitions, {} cores, 2 executors, {OPEN_FILES} open files", args.partitions, cores());
     let measured = with_processes(&few, false, &[], &[], async |few_url: String, _: Vec<PathBuf>| {
         let inner = with_processes(&many, false, &[], &[], async |many_url: String, _: Vec<PathBuf>| {
             let mut sides = [

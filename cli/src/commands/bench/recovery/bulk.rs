@@ -4,7 +4,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_benchmarks::runner::{FlightSqlEngine, SqlEngine};
+use ancho_benchmarks::{
+    findings::Findings,
+    outln,
+    runner::{FlightSqlEngine, SqlEngine},
+};
 use anyhow::{bail, ensure};
 use arrow::{
     array::{AsArray, RecordBatch},
@@ -13,7 +17,7 @@ use arrow::{
 use arrow_flight::sql::{CommandStatementIngest, TableDefinitionOptions, TableExistsOption, TableNotExistOption};
 use futures::{StreamExt, TryStreamExt, stream};
 
-use super::{at_most, cluster::create};
+use super::cluster::create;
 use crate::{
     commands::{
         bench::{Cluster, with_processes},
@@ -126,7 +130,7 @@ async fn alternate(
     }
     let first = format!("  first runs: {:.0} and {:.0} ms", times[0][0], times[1][0]);
     let [with, without] = times.map(|mut times| *times.select_nth_unstable_by(runs / 2, f64::total_cmp).1);
-    at_most(name, "ms", with, ("--spool-size 0", without), 1.1);
-    println!("{first}");
+    Findings::default().cost(name, "ms", with, ("--spool-size 0", without), Some(1.1));
+    outln!("{first}");
     Ok(())
 }

@@ -11,9 +11,9 @@ use nix::{
     unistd::Pid,
 };
 
-use super::{PATIENCE, numbers};
+use super::numbers;
 use crate::{
-    commands::bench::{Cluster, counters::counter, hosts, nodes, report, stop_cluster, until_signal},
+    commands::bench::{Cluster, counters::counter, hosts, nodes, report, settle::PATIENCE, stop_cluster, until_signal},
     connection::Connection,
     local::{self, ClusterFile, UpOptions},
 };

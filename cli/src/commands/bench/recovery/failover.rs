@@ -1,7 +1,7 @@
 //! What clients notice when a node fails and returns.
 use std::time::Duration;
 
-use ancho_benchmarks::runner::FlightSqlEngine;
+use ancho_benchmarks::{outln, runner::FlightSqlEngine};
 use anyhow::Context;
 use tokio::time::sleep;
 
@@ -18,7 +18,7 @@ const OUTAGE: Duration = Duration::from_secs(12);
 const RESUMED: &str = "ancho_scheduler_resumed_statements_total";
 
 pub(super) async fn measure_waits(cluster: &Replicated) -> anyhow::Result<()> {
-    println!("{:<24}{:>9}{:>9}{:>9}   target", "longest wait in seconds", "insert", "scan", "look-up");
+    outln!("{:<24}{:>9}{:>9}{:>9}   target", "longest wait in seconds", "insert", "scan", "look-up");
     let calm = async {
         sleep(CALM).await;
         Ok(())
@@ -32,7 +32,7 @@ pub(super) async fn measure_waits(cluster: &Replicated) -> anyhow::Result<()> {
         ("leader frozen", Fault::Freeze, None),
     ] {
         if let (Fault::CutOff, Err(error)) = (fault, &cluster.network) {
-            println!("{name:<24}skipped without network namespaces: {error:#}");
+            outln!("{name:<24}skipped without network namespaces: {error:#}");
             continue;
         }
         let node = executor.unwrap_or(cluster.leader().await?.0);
@@ -50,7 +50,7 @@ pub(super) async fn measure_waits(cluster: &Replicated) -> anyhow::Result<()> {
 fn print_waits(name: &str, waits: [Duration; 3]) {
     let verdict = if waits.iter().all(|wait| *wait <= TARGET) { "met" } else { "MISSED" };
     let [insert, scan, lookup] = waits.map(|wait| wait.as_secs_f64());
-    println!("{name:<24}{insert:>9.2}{scan:>9.2}{lookup:>9.2}   ≤ {} {verdict}", TARGET.as_secs_f64());
+    outln!("{name:<24}{insert:>9.2}{scan:>9.2}{lookup:>9.2}   ≤ {} {verdict}", TARGET.as_secs_f64());
 }
 
 pub(super) async fn measure_long_statements(cluster: &Replicated, rows: u64) -> anyhow::Result<()> {
@@ -68,7 +68,7 @@ pub(super) async fn measure_long_statements(cluster: &Replicated, rows: u64) -> 
         bulk.read(url, || cluster.inject(fault, reading)).await.context("a result that has begun")?;
         cluster.heal(fault, reading).await?;
         let resumed = cluster.counter(RESUMED).await? - before;
-        println!(
+        outln!(
             "executor {name} during an ingestion and a result of {rows} rows: both finished, each row once ({resumed} resumed)"
         );
     }

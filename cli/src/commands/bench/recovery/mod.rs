@@ -8,18 +8,21 @@ mod failover;
 mod overload;
 
 use std::{
-    fs,
     path::{Path, PathBuf},
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 use ancho_benchmarks::{
-    load::peak_resident_bytes,
+    findings::Findings,
+    outln,
     runner::{FlightSqlEngine, SqlEngine, SuiteOptions},
     storage::{Better, Measure},
     tpch::{DEFAULT_BUCKETS, GeneratedData, Table, schema::datasets_yaml},
 };
-use ancho_common::snapshot::{SnapshotLocation, SnapshotStore};
+use ancho_common::{
+    clock::now_ms,
+    snapshot::{SnapshotLocation, SnapshotStore},
+};
 use ancho_executor::RestoreLimits;
 use anyhow::{Context, ensure};
 use arrow::{
@@ -29,19 +32,16 @@ use arrow::{
 };
 
 use self::cluster::Replicated;
-use super::{Cluster, cores, known_answers::Load, peers, with_cluster, working_dir};
+use super::{
+    Cluster, MB, cores, known_answers::Load, lose_executor, peak_memory, peers, settle::wait, with_cluster, working_dir,
+};
 use crate::{
-    cluster_status::ClusterStatus,
     commands::apply,
     connection::Connection,
     local::{self, ClusterFile, UpOptions},
     tpch,
     values::{duration, scale},
 };
-
-const MB: f64 = 1e6;
-/// Longest wait for the cluster to get somewhere.
-const PATIENCE: Duration = Duration::from_secs(900);
 
 /// How to measure.
 #[derive(Debug, clap::Args)]
@@ -80,6 +80,7 @@ struct Loaded {
     sql: FlightSqlEngine,
     connection: Connection,
     options: UpOptions,
+    findings: Findings,
 }
 
 /// Measures.
@@ -92,7 +93,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         Box::pin(measure_tpch(&args, dir)).await?;
     }
     if runs(Part::Faults) {
-        println!("3 schedulers, 3 executors, {} replicas, {} cores", args.replicas, cores());
+        outln!("3 schedulers, 3 executors, {} replicas, {} cores", args.replicas, cores());
         Replicated::with(dir, args.replicas, failover::measure_waits).await?;
         Replicated::with(dir, args.replicas, async |cluster| failover::measure_long_statements(cluster, rows).await)
             .await?;
@@ -113,10 +114,10 @@ async fn measure_tpch(args: &Args, dir: &Path) -> anyhow::Result<()> {
     let load = &Load::judged_by(&mut peers::start_duckdb(&data.dataset(), &suite).await?).await?;
     let folder = tempfile::tempdir_in(dir)?;
     let url = args.store.clone().unwrap_or_else(|| format!("file://{}", folder.path().display()));
-    let run = format!("recovery-{}", SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis());
+    let run = format!("recovery-{}", now_ms());
     let location = SnapshotLocation::parse(&url, &Default::default()).map_err(anyhow::Error::msg)?.below(&run);
     let store = &location.open()?;
-    println!("TPC-H at scale {}, {} cores; Ancho, what it is compared with, ratio, aim", args.scale, cores());
+    outln!("TPC-H at scale {}, {} cores; Ancho, what it is compared with, ratio, aim", args.scale, cores());
 
     let snapshots = format!("snapshots: enabled\n      snapshots_location: {location}");
     let measured = with_tpch(dir, data, 2, &snapshots, async |mut cluster| {
@@ -133,8 +134,9 @@ async fn measure_tpch(args: &Args, dir: &Path) -> anyhow::Result<()> {
                 tokio::time::sleep(Duration::from_secs(2)).await;
                 cluster.lose_executor().await.map(drop)
             })
-            .await?;
-        println!("loss of an executor with 2 replicas: {queries} queries, none failed, none wrong");
+            .await?
+            .len();
+        outln!("loss of an executor with 2 replicas: {queries} queries, none failed, none wrong");
         Ok(())
     })
     .await?;
@@ -145,8 +147,9 @@ async fn measure_tpch(args: &Args, dir: &Path) -> anyhow::Result<()> {
                 cluster.double().await?;
                 cluster.double().await
             })
-            .await?;
-        println!("1 → 2 → 4 executors: {queries} queries, none failed, none wrong");
+            .await?
+            .len();
+        outln!("1 → 2 → 4 executors: {queries} queries, none failed, none wrong");
         Ok(())
     })
     .await
@@ -172,6 +175,7 @@ async fn with_tpch(
             url,
             connection,
             options: cluster.options(),
+            findings: Findings::default(),
         })
         .await
     })
@@ -195,28 +199,29 @@ impl Loaded {
 
         let killed = self.lose_executor().await?;
         let detected = killed.elapsed();
-        // The kernel forgets the peak so far.
-        fs::write(format!("/proc/{survivor}/clear_refs"), "5")?;
-        let before = peak_bytes(survivor)?;
+        let before = peak_memory::reset(survivor)?;
         // Polling takes CPU time from the restore, which cannot beat the plain download.
         tokio::time::sleep(copy).await;
-        self.wait(Duration::from_millis(10), |status| status.unassigned() == 0).await?;
-        let (restore, grown) = (killed.elapsed() - detected, peak_bytes(survivor)? - before);
+        wait(&mut self.connection, Duration::from_millis(10), "all partitions serve", |status| {
+            status.unassigned() == 0
+        })
+        .await?;
+        let (restore, grown) = (killed.elapsed() - detected, peak_memory::bytes(survivor)?.saturating_sub(before));
         load.everything.check(&mut self.sql).await?;
         let answered = killed.elapsed().as_secs_f64();
 
         let (size, aim) = (bytes as f64 / MB, detected + copy.mul_f64(1.3));
-        println!("lost: {} partitions of {size:.1} MB", lost.len());
-        at_most("death noticed after", "s", detected.as_secs_f64(), ("ten seconds", 10.0), 1.0);
-        at_most(
+        outln!("lost: {} partitions of {size:.1} MB", lost.len());
+        self.findings.cost("death noticed after", "s", detected.as_secs_f64(), ("ten seconds", 10.0), Some(1.0));
+        self.findings.cost(
             "first right answer from all partitions",
             "s",
             answered,
             ("detection + 1.3 × copy", aim.as_secs_f64()),
-            1.0,
+            Some(1.0),
         );
         let (ancho, peer_figure) = (size / restore.as_secs_f64(), size / copy.as_secs_f64());
-        println!(
+        outln!(
             "{}",
             Measure {
                 name: "bootstrap, from detection to serving".into(),
@@ -229,12 +234,12 @@ impl Loaded {
             }
             .line()
         );
-        at_most(
+        self.findings.cost(
             "growth of peak memory meanwhile",
             "MB",
-            grown / MB,
+            grown as f64 / MB,
             ("--restore-memory", RestoreLimits::default().memory_bytes as f64 / MB),
-            1.0,
+            Some(1.0),
         );
         Ok(())
     }
@@ -247,19 +252,19 @@ impl Loaded {
             numbers(&mut self.sql, &format!("SELECT uploaded_bytes {newest}")).await?,
             numbers(&mut self.sql, &format!("SELECT bytes {newest}")).await?,
         );
-        at_most(
+        self.findings.cost(
             "snapshot after 1 % of lineitem changed",
             "MB",
             uploads[0] as f64 / MB,
             ("the table", bytes[0] as f64 / MB),
-            0.05,
+            Some(0.05),
         );
         self.sql.update("CREATE SNAPSHOT OF lineitem").await?;
         ensure!(
             numbers(&mut self.sql, &format!("SELECT uploaded_bytes {newest}")).await? == uploads,
             "a snapshot without a change has uploaded something"
         );
-        println!("snapshot without a change: nothing uploaded");
+        outln!("snapshot without a change: nothing uploaded");
         Ok(())
     }
 
@@ -270,7 +275,7 @@ impl Loaded {
         let before = numbers(&mut self.sql, travelled).await?[0];
         self.options.executors *= 2;
         local::up(&self.options, &|_| {}).await?;
-        self.wait(Duration::from_millis(500), |status| {
+        wait(&mut self.connection, Duration::from_millis(500), "all executors have their share", |status| {
             status.moves.is_empty() && status.up_executors().all(|e| e.partitions > 0)
         })
         .await?;
@@ -281,32 +286,26 @@ impl Loaded {
         let rows = numbers(&mut self.sql, "SELECT \"rows\" FROM system.executors").await?;
         let even = rows.iter().sum::<u64>() as f64 / rows.len() as f64;
         let off = rows.iter().map(|rows| (*rows as f64 - even).abs()).fold(0.0, f64::max);
-        at_most(
+        self.findings.cost(
             &format!("to {} executors: moved", rows.len()),
             "MB",
             moved as f64 / MB,
             ("half of all", all as f64 / 2.0 / MB),
-            1.1,
+            Some(1.1),
         );
-        at_most("  farthest from even", "rows", off, ("an even share", even), 0.1);
+        self.findings.cost("  farthest from even", "rows", off, ("an even share", even), Some(0.1));
         Ok(())
     }
 
     /// Kills the second executor and deletes its directory. Answers when that was, once the cluster knows.
     async fn lose_executor(&mut self) -> anyhow::Result<Instant> {
         let killed = Instant::now();
-        local::down_some(&self.options.data_dir, Some(&["executor-2"]), true).await?;
-        fs::remove_dir_all(self.options.data_dir.join("executor-2"))?;
-        self.wait(Duration::from_millis(10), |status| status.up_executors().count() == 1).await.map(|()| killed)
-    }
-
-    async fn wait(&mut self, pause: Duration, is_there: impl Fn(&ClusterStatus) -> bool) -> anyhow::Result<()> {
-        let begun = Instant::now();
-        while !is_there(&self.connection.cluster_status().await?) {
-            ensure!(begun.elapsed() < PATIENCE, "the cluster does not get there within {PATIENCE:?}");
-            tokio::time::sleep(pause).await;
-        }
-        Ok(())
+        lose_executor(&self.options.data_dir).await?;
+        wait(&mut self.connection, Duration::from_millis(10), "the loss is noticed", |status| {
+            status.up_executors().count() == 1
+        })
+        .await?;
+        Ok(killed)
     }
 }
 
@@ -318,16 +317,4 @@ async fn numbers(engine: &mut FlightSqlEngine, sql: &str) -> anyhow::Result<Vec<
     }
     ensure!(!numbers.is_empty(), "no rows from {sql}");
     Ok(numbers)
-}
-
-fn at_most(name: &str, unit: &'static str, ancho: f64, (peer, peer_figure): (&'static str, f64), aim: f64) {
-    println!(
-        "{}",
-        Measure { name: name.to_owned(), unit, better: Better::Lower, ancho, peer, peer_figure, aim: Some(aim) }.line()
-    );
-}
-
-/// The most memory that a process has had resident.
-fn peak_bytes(pid: u32) -> anyhow::Result<f64> {
-    Ok(peak_resident_bytes(pid).context("the kernel tells no peak of memory")? as f64)
 }

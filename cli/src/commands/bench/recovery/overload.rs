@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_benchmarks::runner::FlightSqlEngine;
+use ancho_benchmarks::{outln, runner::FlightSqlEngine};
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
@@ -52,8 +52,8 @@ pub(super) async fn measure(cluster: &Replicated, rows: u64, duration: Duration)
 
     let (failovers, elections) = (cluster.counter(FAILOVERS).await? - failovers, cluster.leader().await?.1 - term);
     let verdict = if failovers + elections == 0 { "met" } else { "MISSED" };
-    println!("{duration:?} of full CPU and disk: {failovers} failovers, {elections} elections; target 0 {verdict}");
-    println!("  longest insert, scan and look-up meanwhile: {waits:.2?}");
+    outln!("{duration:?} of full CPU and disk: {failovers} failovers, {elections} elections; target 0 {verdict}");
+    outln!("  longest insert, scan and look-up meanwhile: {waits:.2?}");
     Ok(())
 }
 

@@ -3,6 +3,7 @@ use std::{process::Command, time::Instant};
 
 use ancho_benchmarks::{
     findings::percentile,
+    out,
     postgres::succeed,
     s3,
     scale_out::{ClusterCpu, CpuLimit, Curve, Limited, Point, ScaleOut, Trino, cpu_seconds},
@@ -36,7 +37,7 @@ impl Bench<'_> {
             self.cpu.clusters.push(cpu);
             points.push(point);
         }
-        print!("{}", self.cpu);
+        out!("{}", self.cpu);
         self.add(Curve { name: BUCKETED, steps: self.query_names(), points }, Some(BUCKETED_AIM));
         Ok(())
     }
@@ -155,7 +156,7 @@ impl Bench<'_> {
     }
 
     fn add(&mut self, curve: Curve, aim: Option<f64>) {
-        print!("{curve}");
+        out!("{curve}");
         if let [first, .., last] = curve.points.as_slice() {
             let name = format!("{}: on {} ÷ on {}{}", curve.name, first.executors, last.executors, remark(first, last));
             let [before, after] = first.beside(last);

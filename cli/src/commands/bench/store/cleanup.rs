@@ -1,20 +1,21 @@
 //! The leader's hourly clean-up, in this process, on the journals of a table that is gone.
 use std::{
     collections::BTreeMap,
-    fs, process,
+    process,
     time::{Duration, Instant},
 };
 
-use ancho_benchmarks::{findings::Findings, load::peak_resident_bytes, s3::Server};
+use ancho_benchmarks::{findings::Findings, s3::Server};
 use ancho_common::{
     ids::{PartitionId, WriteId},
     snapshot::{SnapshotLocation, SnapshotStore, names},
 };
 use ancho_scheduler::{clean_journals, state::ClusterState};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{MB, Setup, at_most};
+use crate::commands::bench::peak_memory;
 
 const PARTITIONS: u32 = 16;
 const UPLOADS_AT_ONCE: usize = 16;
@@ -28,14 +29,17 @@ pub(super) async fn measure(setup: &Setup<'_>, findings: &mut Findings) -> anyho
     fill(&direct, &state, PARTITIONS).await?;
     clean_journals(&linked, &state, Duration::ZERO).await?;
     // From before the uploads, or the clean-up could use unseen what they have freed.
-    let before = reset_peak()?;
+    let before = peak_memory::reset(process::id())?;
     fill(&direct, &state, objects).await?;
-    reset_peak()?;
+    peak_memory::reset(process::id())?;
 
     let (traffic, begun) = (setup.proxy.traffic(), Instant::now());
     let removed = clean_journals(&linked, &state, Duration::ZERO).await?;
-    let (seconds, grown, traffic) =
-        (begun.elapsed().as_secs_f64(), peak()?.saturating_sub(before), setup.proxy.traffic() - traffic);
+    let (seconds, grown, traffic) = (
+        begun.elapsed().as_secs_f64(),
+        peak_memory::bytes(process::id())?.saturating_sub(before),
+        setup.proxy.traffic() - traffic,
+    );
     let left = direct.objects(&names::journals(&state.cluster_id)).count().await;
     ensure!(
         (removed, left) == (objects as usize, 0),
@@ -45,16 +49,6 @@ pub(super) async fn measure(setup: &Setup<'_>, findings: &mut Findings) -> anyho
     at_most(findings, &format!("clean-up of {objects} objects: memory"), "MB", grown as f64 / MB, MEMORY_TARGET_MB);
     findings.note(format!("it took {seconds:.1} s, {} LIST and {} DELETE requests", traffic.lists, traffic.deletes));
     Ok(())
-}
-
-fn peak() -> anyhow::Result<u64> {
-    peak_resident_bytes(process::id()).context("the kernel tells no peak of memory")
-}
-
-/// Returns the present resident memory.
-fn reset_peak() -> anyhow::Result<u64> {
-    fs::write("/proc/self/clear_refs", "5").context("reset the peak of memory")?;
-    peak()
 }
 
 async fn fill(store: &SnapshotStore, state: &ClusterState, objects: u32) -> anyhow::Result<()> {

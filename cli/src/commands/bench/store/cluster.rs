@@ -1,8 +1,5 @@
 //! A cluster with default settings and a prefix of its own in the store.
-use std::{
-    fs,
-    time::{Duration, Instant},
-};
+use std::time::Duration;
 
 use ancho_benchmarks::{clients::expect_integers, runner::FlightSqlEngine, s3::Server};
 use anyhow::{Context, ensure};
@@ -18,7 +15,7 @@ use crate::{
             Cluster,
             counters::{counter, executor_urls},
             nodes,
-            settle::settle,
+            settle::{settle, wait},
             with_processes,
         },
         up::report,
@@ -27,8 +24,6 @@ use crate::{
     local::{self, ClusterFile, UpOptions},
 };
 
-/// Longest wait for the cluster to get somewhere.
-pub(super) const PATIENCE: Duration = Duration::from_secs(900);
 /// Polling takes CPU time from what is measured.
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
@@ -126,13 +121,6 @@ impl Running {
         Ok(found.with_context(|| format!("executor-{number} is not up"))?.id.clone())
     }
 
-    /// Ends an executor by SIGKILL, and deletes its directory.
-    pub(super) async fn lose_executor(&self, number: usize) -> anyhow::Result<()> {
-        let name = format!("executor-{number}");
-        local::down_some(&self.options.data_dir, Some(&[name.as_str()]), true).await?;
-        fs::remove_dir_all(self.options.data_dir.join(&name)).with_context(|| format!("remove {name}"))
-    }
-
     /// A counter of the executor that was started last.
     pub(super) async fn counter_of_last(&self, name: &str) -> anyhow::Result<u64> {
         let last = executor_urls(&self.options.data_dir, self.options.executors)?.pop();
@@ -144,12 +132,7 @@ impl Running {
     }
 
     pub(super) async fn wait(&mut self, what: &str, is_there: impl Fn(&ClusterStatus) -> bool) -> anyhow::Result<()> {
-        let begun = Instant::now();
-        while !is_there(&self.connection.cluster_status().await?) {
-            ensure!(begun.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain until {what}");
-            tokio::time::sleep(PAUSE).await;
-        }
-        Ok(())
+        wait(&mut self.connection, PAUSE, what, is_there).await
     }
 }
 

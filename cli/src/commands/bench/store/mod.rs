@@ -13,15 +13,14 @@ use std::{
 
 use ancho_benchmarks::{
     findings::Findings,
+    outln,
     s3::{Link, Server, proxy::StoreProxy},
 };
 use anyhow::Context;
 use clap::ValueEnum;
 
-use super::{OutputArgs, Stopped, conditions::program, cores, until_signal};
+use super::{MB, OutputArgs, Stopped, conditions::program, cores, until_signal};
 use crate::values::{duration, scale};
-
-const MB: f64 = 1e6;
 
 /// The parts of a run, in their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -97,7 +96,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let proxy = StoreProxy::behind(link, server.address()).await?;
     let setup = Setup { args: &args, dir: &dir, program, link, server, proxy };
     let (latency, bandwidth, cores) = (args.latency, args.bandwidth, cores());
-    println!("a store at {latency:?} and {bandwidth} MB/s, {cores} cores; Ancho, what it is compared with, ratio, aim");
+    outln!("a store at {latency:?} and {bandwidth} MB/s, {cores} cores; Ancho, what it is compared with, ratio, aim");
     let mut findings = Findings::default();
     for section in Section::value_variants().iter().filter(|own| args.only.is_empty() || args.only.contains(own)) {
         let (name, cpu) = (format!("{section:?}").to_lowercase(), setup.server.cpu_seconds()?);

@@ -15,12 +15,14 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     MB, Setup, at_most,
-    cluster::{PATIENCE, Running, Store, check_all, select_rows},
+    cluster::{Running, Store, check_all, select_rows},
 };
 use crate::{
     commands::bench::{
+        beside::beside,
         import::import,
         peers::{empty_duckdb, quoted},
+        settle::PATIENCE,
     },
     local,
 };
@@ -43,13 +45,13 @@ pub(super) async fn growth(setup: &Setup<'_>, findings: &mut Findings) -> anyhow
         import(&setup.program, &cluster.url, files.path(), "events", &[]).await?;
         cluster.settle().await?;
         let (url, size) = (cluster.url.clone(), cluster.table_bytes().await? as f64 / MB);
-        let query = async |sql: &mut FlightSqlEngine| check_all(sql, "events", rows).await;
-        let (calm, ()) = beside(&url, &query, pause()).await?;
+        let query = async |sql: &mut FlightSqlEngine, _: usize| check_all(sql, "events", rows).await;
+        let (calm, ()) = beside(&url, 1, &query, pause()).await?;
         let growing = async {
             let begun = Instant::now();
             cluster.grow_to(4).await.map(|()| begun.elapsed().as_secs_f64())
         };
-        let (times, seconds) = beside(&url, &query, growing).await?;
+        let (times, seconds) = beside(&url, 1, &query, growing).await?;
         at_most(findings, &format!("two join two, {size:.0} MB: their share"), "s", seconds, 6.0);
         let median = ("the median before", percentile(&calm, 50));
         findings.cost("  the slowest query", "ms", percentile(&times, 100), median, Some(4.0));
@@ -72,15 +74,15 @@ pub(super) async fn scale_in(setup: &Setup<'_>, findings: &mut Findings) -> anyh
                 .await?;
             Ok(begun.elapsed().as_secs_f64())
         };
-        let query = async |sql: &mut FlightSqlEngine| check_all(sql, &all, SMALL_ROWS).await;
-        at_most(findings, "drain of small tables", "s", beside(&url, &query, draining).await?.1, 5.0);
+        let query = async |sql: &mut FlightSqlEngine, _: usize| check_all(sql, &all, SMALL_ROWS).await;
+        at_most(findings, "drain of small tables", "s", beside(&url, 1, &query, draining).await?.1, 5.0);
         Ok(())
     };
     setup.with_cluster(Store::With, drain).await?;
 
     let terminate = async |cluster: &mut Running| {
         let (all, failed) = (small_tables(cluster).await?, Cell::new(0));
-        let query = async |sql: &mut FlightSqlEngine| {
+        let query = async |sql: &mut FlightSqlEngine, _: usize| {
             let begun = Instant::now();
             loop {
                 match timeout(QUERY_LIMIT, check_all(sql, &all, SMALL_ROWS)).await {
@@ -94,10 +96,10 @@ pub(super) async fn scale_in(setup: &Setup<'_>, findings: &mut Findings) -> anyh
             local::down_some(&cluster.options.data_dir, Some(&["executor-2"]), false).await?;
             pause().await
         };
-        let (times, ()) = beside(&cluster.url, &query, stopping).await?;
+        let (times, ()) = beside(&cluster.url, 1, &query, stopping).await?;
         let (slowest, limit) = (percentile(&times, 100) / 1e3, QUERY_LIMIT.as_secs_f64());
         at_most(findings, "SIGTERM with one replica: the longest wait", "s", slowest, limit);
-        findings.note(format!("{} queries were given up after {QUERY_LIMIT:?}, and sent again", failed.get()));
+        findings.note(format!("{} queries were aborted after {QUERY_LIMIT:?}, and sent again", failed.get()));
         Ok(())
     };
     setup.with_cluster(Store::With, terminate).await
@@ -118,23 +120,4 @@ async fn small_tables(cluster: &mut Running) -> anyhow::Result<String> {
 async fn pause() -> anyhow::Result<()> {
     sleep(CALM).await;
     Ok(())
-}
-
-/// Repeats a query until `work` is over. Returns its times in milliseconds, and the result of `work`.
-pub(super) async fn beside<T>(
-    url: &str,
-    query: impl AsyncFn(&mut FlightSqlEngine) -> anyhow::Result<()>,
-    work: impl Future<Output = anyhow::Result<T>>,
-) -> anyhow::Result<(Vec<f64>, T)> {
-    let (mut sql, is_over) = (FlightSqlEngine::connect("ancho", url).await?, Cell::new(false));
-    let querying = async {
-        let mut times = Vec::new();
-        while !is_over.get() {
-            let begun = Instant::now();
-            query(&mut sql).await?;
-            times.push(begun.elapsed().as_secs_f64() * 1e3);
-        }
-        anyhow::Ok(times)
-    };
-    tokio::try_join!(querying, async { work.await.inspect(|_| is_over.set(true)) })
 }

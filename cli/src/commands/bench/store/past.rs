@@ -1,17 +1,16 @@
 //! Reads of what only the store has: another cluster's snapshots, a former version and a dropped table.
-use std::{
-    fs,
-    time::{Instant, SystemTime, UNIX_EPOCH},
-};
+use std::{fs, time::Instant};
 
 use ancho_benchmarks::{clients::expect_integers, findings::Findings};
+use ancho_common::clock::now_ms;
 use anyhow::ensure;
 use serde_json::json;
 
 use super::{
     MB, Setup, at_most,
-    cluster::{PATIENCE, PAUSE, Running, Store, check_all},
+    cluster::{PAUSE, Running, Store, check_all},
 };
+use crate::commands::bench::settle::PATIENCE;
 
 pub(super) async fn mirror(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
     let rows = setup.args.rows;
@@ -55,7 +54,7 @@ pub(super) async fn undo(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::
     let (rows, key) = (setup.args.rows, setup.args.rows / 2);
     let measure = async |cluster: &mut Running| {
         cluster.create("orders", rows).await?;
-        let then_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
+        let then_ms = now_ms();
         cluster.settle().await?;
         let size = cluster.table_bytes().await? as f64 / MB;
         cluster.sql.update(&format!("UPDATE orders SET token = 'new' WHERE k = {key}")).await?;

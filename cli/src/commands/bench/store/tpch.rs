@@ -1,20 +1,19 @@
 //! TPC-H in tables with journals: beside a cluster without a store, while an executor joins, and after the loss of a disk.
-use std::{cell::Cell, time::Instant};
+use std::{future::ready, time::Instant};
 
 use ancho_benchmarks::{
     findings::{Findings, percentile},
-    runner::{FlightSqlEngine, SuiteOptions},
-    tpch::{DEFAULT_BUCKETS, GeneratedData, QUERIES, Table, schema::create_table_sql},
+    runner::SuiteOptions,
+    tpch::{DEFAULT_BUCKETS, GeneratedData, Table, schema::create_table_sql},
 };
 use anyhow::Context;
 
 use super::{
     MB, Setup, at_most,
-    cluster::{PAUSE, Running, Store},
-    moves::beside,
+    cluster::{Running, Store},
 };
 use crate::{
-    commands::bench::{cores, import::import, known_answers::Load, peers},
+    commands::bench::{cores, import::import, known_answers::Load, lose_executor, peers},
     tpch::generate,
 };
 
@@ -94,7 +93,7 @@ async fn lose_disk(
     let status = cluster.connection.cluster_status().await?;
     let lost = status.executors.iter().find(|executor| executor.id == id).context("the executor is not listed")?.bytes;
     let before = setup.proxy.traffic();
-    cluster.lose_executor(2).await?;
+    lose_executor(&cluster.options.data_dir).await?;
     cluster
         .wait("its partitions are assigned", |status| {
             status.executors.iter().all(|executor| executor.id != id || executor.partitions == 0)
@@ -111,25 +110,13 @@ async fn lose_disk(
 
 /// An empty executor takes the place of the lost one.
 async fn join(setup: &Setup<'_>, cluster: &mut Running, load: &Load, findings: &mut Findings) -> anyhow::Result<()> {
-    let (url, next) = (cluster.url.clone(), Cell::new(0));
-    let query =
-        async |sql: &mut FlightSqlEngine| load.queries[next.replace(next.get() + 1) % QUERIES.len()].check(sql).await;
-    // Whole rounds, so that both sides have the same mix. The first warms the restored partitions.
-    let until_rounds = async |more: usize| {
-        let end = (next.get() + more * QUERIES.len()).next_multiple_of(QUERIES.len());
-        while next.get() < end {
-            tokio::time::sleep(PAUSE / 10).await;
-        }
-        anyhow::Ok(())
-    };
-    beside(&url, &query, until_rounds(1)).await?;
-    let (calm, ()) = beside(&url, &query, until_rounds(2)).await?;
+    let url = cluster.url.clone();
+    let one_round = || load.beside(&url, ready(Ok(())));
+    // It warms the restored partitions.
+    one_round().await?;
+    let calm = [one_round().await?, one_round().await?].concat();
     let before = setup.proxy.traffic();
-    let joining = async {
-        cluster.grow_to(2).await?;
-        until_rounds(0).await
-    };
-    let (times, ()) = beside(&url, &query, joining).await?;
+    let times = load.beside(&url, cluster.grow_to(2)).await?;
     let copied = cluster.counter_of_last(COPIED_BYTES).await? as f64 / MB;
     let received = copied + (setup.proxy.traffic() - before).downloaded as f64 / MB;
     findings.cost("an executor joins: sent by owners", "MB", copied, ("all it received", received), Some(0.05));
