@@ -28,6 +28,7 @@ use crate::{
     disk::{serve_room, warn_of_disk},
     duties,
     error::{Error, Result},
+    hand_over::HandOver,
     host::{HostOptions, Mailbox, PartitionHost, PartitionInfo, ScrubOptions, Scrubber},
     identity::DataDir,
     ingest::Ingest,
@@ -45,6 +46,9 @@ use crate::{
 
 /// How long a stop waits for senders and running requests.
 const STOP_PATIENCE: Duration = Duration::from_secs(10);
+/// From the beginning of a stop: until partitions are handed over, and until running queries have ended.
+const HAND_OVER_LIMIT: Duration = Duration::from_secs(15);
+const STOP_LIMIT: Duration = Duration::from_secs(20);
 /// How long connections get to close, at least, once the tasks have had their time.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(1);
 
@@ -74,6 +78,8 @@ struct Running {
     stop_server: CancellationToken,
     /// Cancelled when it stops being ready.
     draining: CancellationToken,
+    /// When that was.
+    draining_since: std::sync::OnceLock<tokio::time::Instant>,
     /// Open calls of query tasks. Each task has one until its query ends.
     task_calls: TaskTracker,
     metrics_address: Option<SocketAddr>,
@@ -185,6 +191,7 @@ impl Executor {
             stop_session,
             stop_server,
             draining,
+            draining_since: std::sync::OnceLock::new(),
             task_calls: TaskTracker::new(),
             metrics_address,
             ended: watch::Sender::new(None),
@@ -337,6 +344,7 @@ async fn supervise(
         result = session => {
             running.ingest.stop();
             let deadline = tokio::time::Instant::now() + STOP_PATIENCE;
+            let deadline = running.draining_since.get().map_or(deadline, |since| deadline.min(*since + STOP_LIMIT));
             if running.draining.is_cancelled() {
                 // The server stays open: a running query makes further calls to its tasks.
                 running.task_calls.close();
@@ -428,12 +436,28 @@ impl ExecutorHandle {
 
     /// Hands its work over; [`shutdown`](Self::shutdown) must follow.
     ///
-    /// It reports not ready and serves on until the writes that run now have ended. Then it releases its lease, so that
-    /// replicas take over at once, and lets running queries end. Each of the two waits lasts at most ten seconds.
+    /// It reports not ready and serves on until the writes that run now have ended, and until others serve the
+    /// partitions that have a journal and no replica. Then it releases its lease, so that replicas take over at once, and
+    /// lets running queries end. Writes and queries get ten seconds each, and all of it twenty.
     pub async fn drain(&self) {
         self.inner.draining.cancel();
-        if tokio::time::timeout(STOP_PATIENCE, self.inner.ingest.drain()).await.is_err() {
+        let since = *self.inner.draining_since.get_or_init(tokio::time::Instant::now);
+        let hand_over = HandOver {
+            executor: &self.inner.id,
+            incarnation: &self.inner.incarnation,
+            cluster: self.inner.host.cluster(),
+            channels: self.inner.host.copies().channels(),
+        };
+        let has_session = self.inner.status.borrow().scheduler.is_some();
+        let announcing = async { has_session && hand_over.announce().await };
+        // Writes come first, since a change of owners would abort them.
+        let writing = tokio::time::timeout(STOP_PATIENCE, self.inner.ingest.drain());
+        let (hands_over, written) = tokio::join!(announcing, writing);
+        if written.is_err() {
             warn!("writes or transactions were still open after {STOP_PATIENCE:?}; they will not be committed");
+        }
+        if hands_over {
+            hand_over.run(since + HAND_OVER_LIMIT).await;
         }
         self.inner.host.lease().keep_reading();
         self.inner.stop_session.send_replace(true);

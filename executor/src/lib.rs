@@ -19,6 +19,7 @@
 //! | process | [`executor`] | starts and stops the parts |
 //! | monitoring | `measure`, `metrics_server` | sample and serve metrics, health and readiness |
 //! | services | [`session`] | the session with the leader, which renews the lease |
+//! | | `hand_over` | has partitions moved away before a stop |
 //! | | [`ingest`] | writes: stage, seal, publish, discard |
 //! | | [`copy`] | serves partitions to other executors |
 //! | | [`worker`] | runs tasks of distributed plans |
@@ -56,6 +57,7 @@ mod duties;
 #[cfg(debug_assertions)]
 mod failpoint;
 mod fetch;
+mod hand_over;
 mod ids;
 mod lease;
 mod lookup;

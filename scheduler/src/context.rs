@@ -481,7 +481,7 @@ impl StatementContext {
         session.config_mut().set_extension(Arc::new(self.filter_counts.for_session()));
         session.config_mut().set_extension(Arc::new(crate::reorders::reports(&self.node, &self.channels)));
         session.config_mut().set_extension(Arc::new(crate::scrub::reports(&self.node, &self.channels)));
-        session.config_mut().set_extension(self.version_pins.follow(&running));
+        session.config_mut().set_extension(self.version_pins.follow(&running, state));
         session.config_mut().set_extension(Arc::new(crate::disks::reports(&self.node, &self.channels)));
         self.registry.follow(&self.request, &running);
         let mut session = self.disabled_rules.apply(session)?;

@@ -13,7 +13,7 @@ use crate::{
     cold_tier,
     context::{Engine, StatementContext},
     datasets::{catalogs, mirroring, refresher, reloading, retention, streams},
-    disks, failover, health, relayout, reorders,
+    departures, disks, failover, former_owners, health, relayout, reorders,
     snapshot::{self, automatic, backups, history, journals},
     spreading, temporary,
     write::abandoned,
@@ -46,6 +46,10 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     });
     duties.leading("leader_announcement", parts, |p| failover::announce(p.node, p.channels));
     duties.always("version_pins", parts, |p| Arc::clone(&p.engine.version_pins).run(p.node, p.channels));
+    duties.leading("former_owners", parts, |p| {
+        former_owners::release(p.node, p.engine.peers(), Arc::clone(&p.engine.version_pins))
+    });
+    duties.leading("departures", parts, |p| departures::run(p.node, p.absence));
     duties.always("temporary_schemas", parts, |p| temporary::renew(p.node, Arc::clone(&p.engine.temporary)));
     duties.leading("abandoned_schemas", node, temporary::expire);
     duties.leading("abandoned_writes", engine.writer(), abandoned::run);

@@ -22,6 +22,7 @@
 //! * `spool` – what a result or an ingestion keeps for its next attempt
 //! * `planning` – where and how long statements are planned
 //! * `temporary` – the lifetime of temporary schemas
+//! * `departures` – executors that stop, return or stay away; `former_owners` – ends moves once their readers have ended
 //! * `version_pins` – keeps the versions that long statements read
 //! * `queries`, `admission` – which statements run, and which may
 //! * `cold_tier` – deletes the objects of cold tiers that nobody uses
@@ -45,11 +46,13 @@ mod cold_tier;
 mod compat;
 mod context;
 mod datasets;
+mod departures;
 mod disks;
 mod duties;
 mod failover;
 mod files;
 mod filter_counts;
+mod former_owners;
 mod health;
 pub mod node;
 mod peers;

@@ -317,6 +317,7 @@ impl Scheduler {
         crate::scrub::serve(node.clone(), &calls);
         crate::failover::serve(manager.clone(), &calls);
         crate::disks::serve(node.clone(), &calls);
+        crate::departures::serve(node.clone(), options.placement.clone(), &calls);
         let accounts = parts.running.accounts().clone();
         let server = rpc::server()
             // Schedulers keep HTTP/2's default frame size.
@@ -354,6 +355,7 @@ impl Scheduler {
         engine.registry.serve(&calls);
         engine.filter_counts.serve(&calls);
         engine.working_columns.serve(&calls);
+        crate::former_owners::serve(node.clone(), Arc::clone(&engine.version_pins), &calls);
         crate::write::abandoned::serve(engine.writer(), &calls);
         crate::write::open_work::OpenWork::serve(engine.writer().clone(), &calls);
         let publisher = engine.publisher().clone();

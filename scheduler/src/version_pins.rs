@@ -4,7 +4,7 @@
 //! the scheduler renews a lease on each superseded version. Short statements cause no call.
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
@@ -38,17 +38,20 @@ struct Reader {
     since: Instant,
     ended: CancellationToken,
     used: Arc<UsedTables>,
+    /// What it is planned on.
+    state: Weak<ClusterState>,
 }
 
 impl VersionPins {
     /// Where an attempt records its tables. They are pinned until it ends.
-    pub(crate) fn follow(&self, attempt: &RunningQuery) -> Arc<UsedTables> {
+    pub(crate) fn follow(&self, attempt: &RunningQuery, state: &Arc<ClusterState>) -> Arc<UsedTables> {
         let used = Arc::<UsedTables>::default();
         let mut readers = self.0.lock();
         if readers.len() == readers.capacity() {
             readers.retain(|reader| !reader.ended.is_cancelled());
         }
-        readers.push(Reader { since: Instant::now(), ended: attempt.end(), used: Arc::clone(&used) });
+        let state = Arc::downgrade(state);
+        readers.push(Reader { since: Instant::now(), ended: attempt.end(), used: Arc::clone(&used), state });
         used
     }
 
@@ -56,8 +59,28 @@ impl VersionPins {
     pub(crate) fn keep(&self, used: &Arc<UsedTables>) -> DropGuard {
         let (now, ended) = (Instant::now(), CancellationToken::new());
         let since = now.checked_sub(INTERVAL).unwrap_or(now);
-        self.0.lock().push(Reader { since, ended: ended.clone(), used: Arc::clone(used) });
+        self.0.lock().push(Reader { since, ended: ended.clone(), used: Arc::clone(used), state: Weak::new() });
         ended.drop_guard()
+    }
+
+    /// The partitions that an attempt may read under an older epoch than the given one: a running attempt, or the next
+    /// one on the `current` state.
+    pub(crate) fn planned_before(&self, current: Arc<ClusterState>, epochs: &[(PartitionId, u64)]) -> Vec<PartitionId> {
+        let (mut tables, mut states) = (Vec::<Arc<Table>>::new(), vec![current]);
+        for reader in self.0.lock().iter().filter(|reader| !reader.ended.is_cancelled()) {
+            let used = reader.used.tables();
+            // It may not have named its tables yet. After a while it is taken to read none.
+            if used.is_empty() && reader.since.elapsed() < INTERVAL {
+                states.extend(reader.state.upgrade());
+            }
+            tables.extend(used);
+        }
+        let is_read = |id: PartitionId, epoch: u64| {
+            let planned = tables.iter().filter_map(|table| table.partitions.get(&id));
+            let unplanned = states.iter().filter_map(|state| state.find_partition(id).map(|(_, partition)| partition));
+            planned.chain(unplanned).any(|partition| partition.epoch < epoch)
+        };
+        epochs.iter().filter(|(id, epoch)| is_read(*id, *epoch)).map(|(id, _)| *id).collect()
     }
 
     /// Renews the pins until it is dropped.

@@ -33,6 +33,9 @@ struct Confirmed {
     /// Release 0.1.0 does not report it.
     #[serde(default)]
     revision: u64,
+    /// Nobody removed these.
+    #[serde(default)]
+    expired_executors: Vec<String>,
 }
 
 /// What an executor's directory says of the cluster that it has joined.
@@ -58,9 +61,10 @@ impl Joined {
     }
 
     /// New schedulers and those from a backup do not list it either, but a restore needs it.
-    fn is_removed(&self, Confirmed { status, revision }: &Confirmed) -> bool {
+    fn is_removed(&self, Confirmed { status, revision, expired_executors }: &Confirmed) -> bool {
         status.cluster_id == self.cluster_id
             && *revision > self.revision
+            && !expired_executors.contains(&self.executor_id)
             && status.executors.iter().all(|member| member.id != self.executor_id)
     }
 }

@@ -798,13 +798,20 @@ impl Processes {
         self.check_alive()?;
         let executors = std::mem::take(&mut self.executors);
         let schedulers = std::mem::take(&mut self.schedulers);
-        let nodes: Vec<Node> = executors.into_iter().chain(schedulers.into_iter().map(|s| s.node)).collect();
+        // Together, or each would hand its partitions to the next.
+        for executor in executors.iter().filter(|executor| executor.child.is_some()) {
+            executor.signal(Signal::SIGTERM)?;
+        }
+        let signalled = executors.into_iter().map(|executor| (executor, true));
+        let nodes: Vec<(Node, bool)> = signalled.chain(schedulers.into_iter().map(|s| (s.node, false))).collect();
         let mut stubborn = String::new();
-        for mut node in nodes {
+        for (mut node, is_signalled) in nodes {
             if node.child.is_none() {
                 continue;
             }
-            node.signal(Signal::SIGTERM)?;
+            if !is_signalled {
+                node.signal(Signal::SIGTERM)?;
+            }
             if !node.ends_within(STOP_LIMIT).await? {
                 let _ = writeln!(stubborn, "{} does not end:\n{}", node.name, tail(&node.log));
                 node.kill()?;

@@ -1,5 +1,7 @@
 //! Executors join while statements run: each gets its share, no statement fails, no answer is wrong, no row is lost, and no
 //! byte moves in vain.
+mod departures;
+
 use std::{
     collections::BTreeMap,
     sync::{
@@ -214,8 +216,13 @@ async fn end_load(client: &Client, load: &Load, running: Running) -> anyhow::Res
 }
 
 async fn prepare(client: &Client, rows: i64) -> anyhow::Result<()> {
+    prepare_with(client, rows, "").await
+}
+
+async fn prepare_with(client: &Client, rows: i64, options: &str) -> anyhow::Result<()> {
     for table in ["fixed", "other"] {
-        let create = format!("CREATE TABLE {table} (id BIGINT, g BIGINT, text VARCHAR) PARTITION BY (bucket(16, id))");
+        let create =
+            format!("CREATE TABLE {table} (id BIGINT, g BIGINT, text VARCHAR) {options} PARTITION BY (bucket(16, id))");
         client.update(&create).await?;
         let insert = format!(
             "INSERT INTO {table} SELECT value, value % 100, 'text of row ' || CAST(value AS VARCHAR) || '-' || \
@@ -223,8 +230,10 @@ async fn prepare(client: &Client, rows: i64) -> anyhow::Result<()> {
         );
         ensure!(client.update(&insert).await? == rows);
     }
-    client.update("CREATE TABLE grown (id BIGINT, changes BIGINT) PARTITION BY (bucket(8, id))").await?;
-    client.update("CREATE TABLE whole (id BIGINT)").await?;
+    client
+        .update(&format!("CREATE TABLE grown (id BIGINT, changes BIGINT) {options} PARTITION BY (bucket(8, id))"))
+        .await?;
+    client.update(&format!("CREATE TABLE whole (id BIGINT) {options}")).await?;
     client.update("INSERT INTO whole VALUES (1), (2), (3)").await?;
     Ok(())
 }

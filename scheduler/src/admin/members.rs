@@ -1,6 +1,6 @@
 //! What operators do to executors: empty one, take it back, forget it, and make the cluster even.
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::ExecutorId,
 };
 use ancho_control::{
@@ -77,9 +77,14 @@ fn owned(state: &ClusterState, executor: &ExecutorId) -> usize {
 pub(super) async fn remove(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let wanted: OfExecutor = read("remove", body)?;
     let state = engine.node().linearizable().await?;
-    let executor = find(&state, &wanted.executor)?;
-    propose(engine.node(), Command::RemoveExecutor { executor: executor.id.clone() }).await?;
-    Ok(json!({ "executor": executor.id }))
+    let named = wanted.executor.as_str();
+    let expired = state.expired_executors().iter().rfind(|id| id.0 == named || state.executor_name(id) == Some(named));
+    let executor = match (find(&state, named), expired) {
+        (Err(error), Some(id)) if error.kind == ErrorKind::NotFound => id.clone(),
+        (found, _) => found?.id.clone(),
+    };
+    propose(engine.node(), Command::RemoveExecutor { executor: executor.clone() }).await?;
+    Ok(json!({ "executor": executor }))
 }
 
 /// Moves partitions until executors are even, or says what would be moved.

@@ -67,6 +67,9 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
     if !state.waiting().is_empty() {
         answer["awaiting_restore"] = state.waiting().values().map(|executor| executor.url.as_str()).collect();
     }
+    if !state.expired_executors().is_empty() {
+        answer["expired_executors"] = json!(state.expired_executors());
+    }
     if let Some(problem) = problem {
         answer["problem"] = problem.into();
     }

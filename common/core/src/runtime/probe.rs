@@ -12,6 +12,10 @@ pub const UNREACHABLE_CALL: &str = "Unreachable";
 /// The node call that an executor answers with its name.
 #[doc(hidden)]
 pub const NAME_CALL: &str = "Name";
+/// The node call of a stopping executor to a scheduler. It takes the executor's ID, its incarnation, and whether its
+/// partitions may be moved now. It answers whether there is more to wait for.
+#[doc(hidden)]
+pub const HAND_OVER_CALL: &str = "HandOver";
 /// The node call with which a new leader tells an executor its URL.
 pub const LEADER_CALL: &str = "Leader";
 

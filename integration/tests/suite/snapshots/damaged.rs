@@ -188,6 +188,9 @@ fn a_partition_that_both_sides_of_a_move_lose_is_restored() {
         fill(&client, "t", 2000, &format!(" WITH (snapshots_location = 'file://{}')", store.path().display())).await?;
         let expected = contents(&client, "t").await?;
         client.update("CREATE SNAPSHOT OF t").await?;
+        // Its reader keeps the moves from ending.
+        let mut connection = ancho_cli::connection::Connection::open(&cluster.flight_url(0)).await?;
+        let endless = connection.run("SELECT k, value FROM t, range(1000000000)").await?;
         ancho(
             &cluster,
             &format!("cluster drain {}", first_column(&client.query("SELECT url FROM system.executors").await?)?[0]),
@@ -198,6 +201,7 @@ fn a_partition_that_both_sides_of_a_move_lose_is_restored() {
             cluster.kill_executor(executor)?;
             fs::remove_dir_all(cluster.executor_dir(executor).join("partitions"))?;
         }
+        drop(endless);
         cluster.start_executor(0).and(cluster.start_executor(1))?;
         ensure!(contents(&client, "t").await? == expected);
         cluster.stop().await

@@ -59,6 +59,8 @@ const SCHEDULER: &[&str] = &[
     "usage",
     "survey",
     "failover",
+    "departures",
+    "former_owners",
     "version_pins",
     "working_columns",
     "health",

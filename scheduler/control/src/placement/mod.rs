@@ -11,6 +11,8 @@
 //! weight of data, then the same number of partitions. The same state always gives the same answer.
 mod default_replicas;
 #[doc(hidden)]
+pub mod departures;
+#[doc(hidden)]
 pub mod failover;
 #[doc(hidden)]
 pub mod groups;

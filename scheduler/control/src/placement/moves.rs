@@ -10,11 +10,15 @@ use std::{
     fmt,
 };
 
-use ancho_core::ids::{ExecutorId, PartitionId};
+use ancho_core::{
+    ids::{ExecutorId, PartitionId},
+    release::ClusterVersion,
+};
 
 use super::{
     PlacementPolicy,
     groups::is_automatic,
+    is_live,
     load::LEAST_WEIGHT,
     units::{Family, Unit, fix_moving_groups, is_draining, reunite, units},
     zones::{self, neighbours, zone_of},
@@ -89,19 +93,30 @@ impl fmt::Display for MovePlan {
     }
 }
 
-/// What is to be moved without being asked for. While moves go on, that is only what empties an executor.
+/// What is to be moved without being asked for. While copies or hand-overs go on, that is only what empties an executor.
 #[must_use]
 pub fn due(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
-    // Those that are over but for the former owner cannot be moved again yet, and a plan without them would not be even.
-    let busy = !state.moves.is_empty();
     let is_full = state.live_executors().any(|executor| !state.has_room(&executor.id, 0));
-    if busy {
+    if is_busy(state) {
         drain_beside_moves(state, policy)
     } else if is_full || lacks(state) || leaves(state) || has_uneven_table(state) || has_strays(state) {
         rebalance(state, policy)
     } else {
         separate(state, policy)
     }
+}
+
+/// Whether balancing has to wait: for moves that have not switched yet, or for an executor that stops or gets its
+/// partitions back.
+pub(crate) fn is_busy(state: &ClusterState) -> bool {
+    let waits_for_leaving = state.cluster_version() < ClusterVersion::V4;
+    state.moves.values().any(|known| waits_for_leaving || known.phase != MovePhase::Leaving)
+        || state.hand_overs().keys().any(|id| is_live(state, id))
+}
+
+/// Gives other owners to the units of executors that may not take any.
+pub(super) fn place_leaving(state: &ClusterState, units: &mut [Unit]) {
+    Scales::of(state, units).empty_those_that_leave(units);
 }
 
 /// An executor is being emptied, and owns a partition that is not moving.
@@ -186,6 +201,7 @@ pub fn rebalance(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
         return apart;
     }
     let mut units = units(state);
+    fix_moving_groups(state, &mut units);
     let received = reunite(state, &mut units);
     let mut scales = Scales { received, ..Scales::of(state, &units) };
     if scales.total.is_empty() {
@@ -198,7 +214,7 @@ pub fn rebalance(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
 }
 
 /// What brings the partitions of a unit to its owner.
-fn moves_of(unit: &Unit) -> impl Iterator<Item = PlannedMove> {
+pub(super) fn moves_of(unit: &Unit) -> impl Iterator<Item = PlannedMove> {
     unit.parts.iter().filter(move |part| part.from != unit.owner).map(move |part| PlannedMove {
         partition: part.partition,
         epoch: part.epoch,
@@ -226,8 +242,8 @@ struct Scales<'a> {
 
 impl<'a> Scales<'a> {
     fn of(state: &'a ClusterState, units: &[Unit]) -> Self {
-        let total: BTreeMap<ExecutorId, u64> =
-            state.executors.values().filter(|e| e.may_take()).map(|e| (e.id.clone(), 0)).collect();
+        let takers = state.executors.values().filter(|e| e.may_take() && !state.is_stopping(&e.id));
+        let total: BTreeMap<ExecutorId, u64> = takers.map(|e| (e.id.clone(), 0)).collect();
         let families: BTreeSet<&Family> = units.iter().map(|unit| &unit.family).collect();
         let families = families.into_iter().map(|family| (family.clone(), total.clone())).collect();
         let mut scales = Self {

@@ -1,4 +1,5 @@
 //! Placement on clusters that went through real commands.
+mod departures;
 mod failover;
 mod groups;
 mod moves;

@@ -74,7 +74,7 @@ pub(super) fn positions(state: &ClusterState) -> impl Iterator<Item = (&Table, &
     let grouped = grouped_tables(state);
     // A former layout is gone in minutes, so it moves only to empty an executor.
     let counts = move |table: &Table| {
-        !table.is_former_layout() || table.partitions.owners().any(|(id, _)| is_draining(state, id))
+        !table.is_former_layout() || table.partitions.owners().any(|(id, _)| is_departing(state, id))
     };
     state.tables.values().filter(move |table| counts(table)).flat_map(move |table| {
         let bucketing = grouped.get(&table.id).copied();
@@ -133,7 +133,7 @@ pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
     let mut units: Vec<Unit> = units.into_values().collect();
     // Balancing around a table that cannot move would push its partners away from it.
     for unit in units.iter_mut().filter(|unit| waiting.contains(&unit.family)) {
-        unit.fixed |= !is_draining(state, &unit.owner) && state.has_room(&unit.owner, 0);
+        unit.fixed |= !is_departing(state, &unit.owner) && state.has_room(&unit.owner, 0);
     }
     units
 }
@@ -176,6 +176,10 @@ pub(super) fn is_draining(state: &ClusterState, id: &ExecutorId) -> bool {
     state.executors.get(id).is_some_and(|executor| executor.draining)
 }
 
+fn is_departing(state: &ClusterState, id: &ExecutorId) -> bool {
+    is_draining(state, id) || state.is_stopping(id)
+}
+
 /// Who has an owner's replica of a partition or is about to, and whether that is settled.
 pub(super) fn standing<'a>(
     state: &'a ClusterState,
@@ -189,7 +193,7 @@ pub(super) fn standing<'a>(
         None => {
             let hindered = state.executors.get(owner).is_some_and(|e| e.hindered.contains_key(&partition.id));
             // A new owner would lack the versions that a relayout compares, or that are read from a former layout.
-            let stays = (state.is_in_relayout(table) || table.is_former_layout()) && !is_draining(state, owner);
+            let stays = (state.is_in_relayout(table) || table.is_former_layout()) && !is_departing(state, owner);
             (owner, table.load.is_some() || stays || hindered || !is_live(state, owner))
         }
     }

@@ -104,8 +104,8 @@ pub(crate) enum Duty {
     /// It owns it; the former owner, at this URL, still has it as it was under an epoch and at a version.
     /// It follows the primary at the other URL, unless it is that one itself.
     Hold { former: Option<(String, u64, u64)>, primary: Option<String> },
-    /// It copies it from the owner at this URL, the sooner the better if commits wait for it.
-    Copy { from: String, epoch: u64, closing: bool },
+    /// It copies it from the owner at this URL, the sooner the better if commits wait for it. It is urgent if that owner stops.
+    Copy { from: String, epoch: u64, closing: bool, urgent: bool },
     /// It was the owner under this epoch, up to this version.
     Leave { epoch: u64, version: u64 },
 }
@@ -130,6 +130,7 @@ impl Duty {
                 from: url(&moving.from)?,
                 epoch: moving.epoch,
                 closing: moving.phase == MovePhase::Closing,
+                urgent: state.is_stopping(&moving.from),
             }),
             MovePhase::Leaving if moving.from == *executor => {
                 Some(Self::Leave { epoch: moving.epoch.saturating_sub(1), version: moving.version })
@@ -161,7 +162,9 @@ impl Duty {
             Self::Hold { former, .. } => {
                 former.clone().map(|(url, epoch, version)| v1::CopySource { url, epoch, version })
             }
-            Self::Copy { from, epoch, .. } => Some(v1::CopySource { url: from.clone(), epoch: *epoch, version: 0 }),
+            Self::Copy { from, epoch, urgent, .. } => {
+                Some(v1::CopySource { url: from.clone(), epoch: *epoch, version: u64::from(*urgent) })
+            }
             Self::Leave { .. } => None,
         }
     }

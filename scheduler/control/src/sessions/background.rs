@@ -162,13 +162,15 @@ pub(super) async fn move_partitions(inner: Arc<Inner>, term: u64) {
             tokio::time::sleep(MANY_MOVES_PAUSE).await;
         }
         let is_settled = balance.even.as_ref().is_some_and(|(even, _)| even.revision == state.revision);
+        let now = Instant::now();
+        let next_look = balance.looked.filter(|at| *at + MOVE_INTERVAL > now).unwrap_or(now) + MOVE_INTERVAL;
         let changed = tokio::select! {
             changed = states.changed() => changed,
             () = inner.copied.notified() => {
                 stepped = None;
                 Ok(())
             }
-            () = tokio::time::sleep(MOVE_INTERVAL), if !is_settled => Ok(()),
+            () = tokio::time::sleep_until(next_look), if !is_settled => Ok(()),
         };
         if changed.is_err() {
             return;
@@ -199,11 +201,13 @@ async fn steps(inner: &Inner, watch: &mut MoveWatch, state: &Arc<ClusterState>) 
 struct Balance {
     /// Since when there is something to be moved.
     wanted: Option<Instant>,
+    /// Live executors at the last look.
+    live: usize,
     looked: Option<Instant>,
     /// The last state for which the plan was empty, and when.
     even: Option<(Arc<ClusterState>, Instant)>,
-    /// The last plan had as many moves as one may have.
-    capped: bool,
+    /// The last plan may have left the cluster uneven: it had as many moves as one may have, or was made beside others.
+    partial: bool,
 }
 
 impl Balance {
@@ -214,8 +218,14 @@ impl Balance {
             return None;
         }
         self.looked = Some(now);
-        let is_busy = !state.moves.is_empty();
-        if is_busy && !placement::moves::has_waiting_drain(state) {
+        // Executors that join one after the other share one plan.
+        let live = state.live_executors().count();
+        if std::mem::replace(&mut self.live, live) < live {
+            self.wanted = None;
+        }
+        let (is_busy, drains) = (placement::moves::is_busy(state), placement::moves::has_waiting_drain(state));
+        let is_quiet = !is_busy && state.moves.is_empty();
+        if is_busy && !drains {
             (self.wanted, self.even) = (None, None);
             return None;
         }
@@ -226,7 +236,7 @@ impl Balance {
             return None;
         }
         let (looked_at, policy) = (Arc::clone(state), inner.options.placement.clone());
-        let find = if self.capped && !is_busy { placement::moves::rebalance } else { placement::moves::due };
+        let find = if self.partial && !is_busy { placement::moves::rebalance } else { placement::moves::due };
         let (mut plan, promotions) = off_thread(move || {
             let plan = find(&looked_at, &policy);
             let promotions = plan.is_empty().then(|| placement::primaries::even_out(&looked_at, &policy)).flatten();
@@ -235,16 +245,19 @@ impl Balance {
         .await?;
         let has_nothing = plan.is_empty() && promotions.is_none();
         // A plan beside other moves says nothing of the balance.
-        self.even = (has_nothing && !is_busy).then(|| (Arc::clone(state), now));
+        self.even = (has_nothing && is_quiet).then(|| (Arc::clone(state), now));
         if has_nothing {
-            (self.wanted, self.capped) = (None, self.capped && is_busy);
+            (self.wanted, self.partial) = (None, self.partial && !is_quiet);
             return None;
         }
-        if now.duration_since(*self.wanted.get_or_insert(now)) < inner.options.settle {
+        // A drain waits only for others that are asked for at the same time.
+        let settle = if drains { inner.options.settle.min(MOVE_INTERVAL) } else { inner.options.settle };
+        if now.duration_since(*self.wanted.get_or_insert(now)) < settle {
             return None;
         }
         self.wanted = None;
-        self.capped = (self.capped && is_busy) || plan.moves.len() >= inner.options.placement.max_placements;
+        let is_capped = plan.moves.len() >= inner.options.placement.max_placements;
+        self.partial = is_capped || if is_busy { self.partial } else { !is_quiet };
         if promotions.is_some() {
             tracing::info!("evening out primaries");
             return promotions;

@@ -251,6 +251,10 @@ impl Feed {
                 }
             }
         }
+        if state.departures != former.departures {
+            let moving = state.moves_of(&self.executor).filter_map(|(id, _)| state.find_partition(id));
+            found.extend(moving.map(|(table, partition)| (table.id, partition.id)));
+        }
         for table in self.tables.keys().filter(|table| snapshot_differs(former, state, **table)) {
             found.extend(self.told_of(*table));
         }

@@ -106,7 +106,7 @@ impl Default for SessionOptions {
             restart_grace: Duration::from_secs(60),
             placement: PlacementPolicy::default(),
             moving: MovingOptions::default(),
-            settle: Duration::from_secs(2),
+            settle: Duration::from_secs(1),
             load_patience: Duration::from_secs(30),
         }
     }

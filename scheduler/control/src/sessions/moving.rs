@@ -24,7 +24,7 @@ pub struct MovingOptions {
     /// Longest time for which commits of a partition wait for it to change hands, and how long they go on before it is tried
     /// again.
     pub close_limit: Duration,
-    /// How long a former owner answers queries that were planned before the switch.
+    /// The longest time for which a former owner answers queries that were planned before the switch.
     pub leave_grace: Duration,
 }
 
@@ -179,14 +179,15 @@ impl MoveWatch {
         let target = up(&known.to);
         // An owner that is away, or cannot serve it, has nothing to give.
         let source = up(&known.from).filter(|source| !source.hindered.contains_key(&id));
-        if source.is_none() || target.is_none_or(|target| target.draining) {
+        let is_in_vain = !known.adds && state.is_stopping(&known.to);
+        if source.is_none() || target.is_none_or(|target| target.draining) || is_in_vain {
             return Some(MoveAction::Abandon);
         }
         let (table, partition) = state.find_partition(id)?;
         let said = copies.of(id, known);
         // It would never end, and keep all other moves from beginning. A copy that makes progress has taken its room.
         let is_stalled = known.phase == MovePhase::Waiting || said.is_some_and(|(_, copied)| !copied.fault.is_empty());
-        let is_needed = known.adds || source.is_some_and(|source| source.draining);
+        let is_needed = known.adds || source.is_some_and(|source| source.draining || state.is_stopping(&source.id));
         let bytes = if is_needed { 0 } else { table.disk_bytes(partition).saturating_sub(known.copied_bytes) };
         if is_stalled && !state.has_room(&known.to, bytes) {
             return Some(MoveAction::Abandon);
@@ -217,11 +218,11 @@ impl MoveWatch {
     }
 }
 
-/// Whether a missing replica or a drain waits for a move. It gets its turn before those that only even out.
+/// Whether a missing replica, a drain or a stop waits for a move. It gets its turn before those that only even out.
 fn is_urgent(state: &ClusterState, id: PartitionId, known: &Move) -> bool {
     let drains = |owner: &ExecutorId| state.executors.get(owner).is_some_and(|e| e.draining);
     let holds_up_drain = || state.find_partition(id).is_some_and(|(_, partition)| partition.owners.iter().any(drains));
-    known.phase == MovePhase::Waiting && (known.adds || holds_up_drain())
+    known.phase == MovePhase::Waiting && (known.adds || state.is_stopping(&known.from) || holds_up_drain())
 }
 
 /// A small partition takes less time to copy than to be told of. Where many moves wait, so many of them count as one copy.
@@ -267,7 +268,9 @@ impl Lanes {
 
 fn weight(state: &ClusterState, id: PartitionId) -> usize {
     let is_small = || state.find_partition(id).is_some_and(|(_, partition)| partition.bytes <= SMALL_BYTES);
-    if state.moves.len() > MANY_WAITING && is_small() { 1 } else { SMALL_PER_COPY }
+    // A hand-over copies little but a manifest, and has only seconds.
+    let is_handed_over = state.moves.get(&id).is_some_and(|known| !known.adds && state.is_stopping(&known.from));
+    if is_handed_over || (state.moves.len() > MANY_WAITING && is_small()) { 1 } else { SMALL_PER_COPY }
 }
 
 #[cfg(test)]

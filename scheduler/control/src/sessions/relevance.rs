@@ -13,6 +13,7 @@ const DRIFT: u64 = 64;
 pub(super) fn moves_differ(former: &ClusterState, state: &ClusterState) -> bool {
     state.moves != former.moves
         || state.rooms != former.rooms
+        || state.departures != former.departures
         || !state.executors.changes_since(&former.executors).is_empty()
 }
 

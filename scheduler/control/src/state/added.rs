@@ -11,6 +11,7 @@ use uuid::Uuid;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AddedCommand {
+    Departures(super::departures::DepartureChange),
     WorkloadClasses(super::workload_classes::ClassChange),
     /// Unlists snapshots of a table that the store no longer lists. The newest stays.
     ExpireSnapshots {

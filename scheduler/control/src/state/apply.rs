@@ -69,6 +69,7 @@ impl ClusterState {
                 AnyWrapper::Owned { user, name, command } => self.create_owned(&user, name, *command, now_ms),
             },
             AnyCommand::Added(added) => match added {
+                super::AddedCommand::Departures(change) => self.change_departures(change, now_ms).map(AnyOutcome::from),
                 super::AddedCommand::WorkloadClasses(change) => self.change_classes(change).map(AnyOutcome::from),
                 super::AddedCommand::ExpireSnapshots { table, snapshots } => {
                     self.snapshots.expire(table, &snapshots);

@@ -76,6 +76,8 @@ pub struct ClusterState {
     pub(crate) rooms: BTreeMap<ExecutorId, u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) executor_names: BTreeMap<ExecutorId, String>,
+    #[serde(default, skip_serializing_if = "super::departures::Departures::is_empty")]
+    pub(crate) departures: Arc<super::departures::Departures>,
     /// The scheduler of each change stream, by the name of its dataset, which outlasts a new copy.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) stream_schedulers: BTreeMap<String, u64>,

@@ -29,6 +29,7 @@ impl ClusterState {
         if self.cluster_version >= ClusterVersion::V2 {
             executor.check_supports(self.cluster_version)?;
         }
+        self.unlist_expired(&executor.id);
         if let Some(former) = self.executors.get_mut(&executor.id) {
             executor.draining = former.draining;
             if former.incarnation == executor.incarnation {
@@ -128,6 +129,15 @@ impl ClusterState {
 
     /// Forgets an executor that is down and owns nothing.
     pub(super) fn remove_executor(&mut self, id: &ExecutorId) -> Applied {
+        if !self.unlist_expired(id) {
+            self.check_removable(id)?;
+        }
+        self.executors.remove(id);
+        self.executor_names.remove(id);
+        Ok(Outcome::Done)
+    }
+
+    pub(crate) fn check_removable(&self, id: &ExecutorId) -> Result<(), Error> {
         let Some(executor) = self.executors.get(id) else {
             return Err(unknown(id));
         };
@@ -149,9 +159,7 @@ impl ClusterState {
                 known.from, known.to
             )));
         }
-        self.executors.remove(id);
-        self.executor_names.remove(id);
-        Ok(Outcome::Done)
+        Ok(())
     }
 
     /// The partitions that an executor owns, as the primary or a follower, with their tables.

@@ -23,6 +23,7 @@ mod constraints;
 mod datasets;
 #[doc(hidden)]
 pub mod definitions;
+mod departures;
 mod emptied;
 mod executors;
 mod file_readers;
@@ -104,6 +105,8 @@ pub use command::{
 pub use comments::MAX_COMMENT_BYTES;
 pub use comments::{CommentTarget, Comments};
 pub use constraints::{CONSTRAINTS, Constraint, ConstraintChange, Constraints};
+#[doc(hidden)]
+pub use departures::DepartureChange;
 #[doc(hidden)]
 pub use emptied::Emptied;
 #[doc(hidden)]

@@ -151,12 +151,16 @@ impl ClusterState {
             };
             let Some(from) = from.cloned() else { continue };
             let adds = relieves == Relieves::Nobody;
-            let target = self.executors.get(&to).filter(|e| e.may_take());
+            let target = self.executors.get(&to).filter(|e| e.may_take() && (adds || !self.is_stopping(&e.id)));
             let sound = partition.epoch == epoch && !partition.owners.contains(&to) && target.is_some();
             if !sound || self.moves.contains_key(&id) {
                 continue;
             }
-            if partition.version == 0 {
+            let is_empty = partition.version == 0;
+            if !adds {
+                self.note_handed_over(&from, id);
+            }
+            if is_empty {
                 self.give(id, (!adds).then_some(&from), to);
                 continue;
             }

@@ -1106,6 +1106,7 @@ components:
         problem: { type: string, description: Set without a majority; the rest is what this scheduler knew last. }
         revision: { type: integer, description: The number of commands that the cluster state has applied. }
         awaiting_restore: { type: array, items: { type: string } }
+        expired_executors: { type: array, items: { type: string }, description: The IDs of the last executors that were forgotten automatically. }
         store: { type: string, description: The location of the stored catalog. }
         catalog_at_risk: { type: boolean, description: There is one scheduler and no stored catalog. }
         schedulers:

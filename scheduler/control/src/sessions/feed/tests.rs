@@ -1,11 +1,14 @@
 //! What goes to an executor, and into the log, when something changes.
-use ancho_core::{ids::WriteId, release::Release};
+use ancho_core::{
+    ids::{RequestId, WriteId},
+    release::Release,
+};
 
 use super::*;
 use crate::{
     sessions::claims::{Claims, Correction},
     state::{
-        Command, TableName,
+        AddedCommand, AnyRequest, Command, DepartureChange, MoveAction, MoveStep, NewMove, Relieves, TableName,
         testing::{Cluster, id, new_table, write},
     },
 };
@@ -73,6 +76,27 @@ fn an_executor_learns_at_once_that_it_has_the_only_copy() {
         assert_eq!(feed.due(), Due::Now);
         assert_eq!(sent(&mut feed, &cluster)[0].partitions[0].assignment.as_ref().unwrap().replicated, replicated);
     }
+}
+
+#[test]
+fn a_copy_becomes_urgent_when_its_source_stops() {
+    let mut cluster = Cluster::with_executors(&["a", "b"]);
+    cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V4 });
+    let table = cluster.create(new_table("t", 1, &["b"]));
+    cluster.ok(write(table, WriteId::new(), vec![cluster.part(table, 0, 5)]));
+    let partition = cluster.partition(table, 0).id;
+    let moves = vec![NewMove { partition, epoch: 1, to: id("a"), relieves: Relieves::Primary }];
+    cluster.ok(Command::StartMoves { moves });
+    cluster.ok(Command::AdvanceMoves { steps: vec![MoveStep { partition, epoch: 1, action: MoveAction::Copy }] });
+    let mut feed = Feed::new(&current());
+    let mut urgency = |cluster: &Cluster| {
+        let told = sent(&mut feed, cluster).remove(0).partitions.remove(0);
+        told.assignment.unwrap().source.unwrap().version
+    };
+    assert_eq!(urgency(&cluster), 0);
+    let stop = AddedCommand::Departures(DepartureChange::Stop { executor: id("b"), incarnation: "1".into() });
+    cluster.0.apply_any(AnyRequest { id: RequestId::new(), now_ms: 0, command: stop.into() }).outcome.unwrap();
+    assert_eq!(urgency(&cluster), 1);
 }
 
 #[test]

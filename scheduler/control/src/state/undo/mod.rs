@@ -124,7 +124,7 @@ impl ClusterState {
         own.or(self.undo.retention).unwrap_or(if self.has_journals(table) { DEFAULT_RETENTION } else { Duration::ZERO })
     }
 
-    fn has_journals(&self, table: &Table) -> bool {
+    pub(crate) fn has_journals(&self, table: &Table) -> bool {
         table.durability() == Durability::ObjectStore || self.journals_async(table)
     }
 
