@@ -258,6 +258,7 @@ fn routes(
     ancho_common::usage::serve(&calls, ancho_common::limits::memory::process_memory, || None);
     Arc::clone(running.host.cluster()).serve_leader(&calls);
     running.host.serve_holds(&calls);
+    running.host.serve_journals(&calls);
     running.host.serve_row_changes(&calls, compute.clone());
     running.host.serve_reorders(&calls, compute.clone());
     running.host.serve_aggregates(&calls, compute.clone());

@@ -63,6 +63,7 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
 
     duties.leading(automatic::DUTY, parts, |p| automatic::run(p.node, p.engine.publisher().clone()));
     duties.leading(backups::DUTY, parts, |p| backups::follow(p.node, p.channels));
+    duties.leading(snapshot::checkpoints::DUTY, parts, |p| snapshot::checkpoints::run(p.node, p.channels));
     duties.leading("missing_journals", parts, |p| backups::complete_journals(p.node, p.channels));
     duties.leading("journal_history", node, history::run);
     duties.leading("emptied_partitions", parts, |p| history::emptied::run(p.node, p.engine.writer().clone()));

@@ -24,7 +24,7 @@
 //! * `table_settings` – the options of each table, and the log of what they come to
 //! * `upkeep` – they are put in force; compaction
 //! * `reorders` – how partitions are scanned, and the orders that they take on for that
-//! * `upload` – snapshots and journal entries go to the object store
+//! * `upload` – snapshots go to the object store; `journal`: and so do writes and checkpoints
 //! * `verify` – what is stored is read again
 //! * `scrub` – the same in the background, with repairs
 //! * `index_metrics` – look-ups and coverage of secondary indexes
@@ -41,6 +41,7 @@ mod deferred_scan;
 mod follow;
 mod holds;
 mod index_metrics;
+mod journal;
 mod mailbox;
 mod open;
 mod publish;

@@ -62,7 +62,7 @@ impl PartitionHost {
     }
 
     /// Only these compact.
-    fn primary_partitions(&self) -> Vec<(TableId, PartitionId, Partition)> {
+    pub(super) fn primary_partitions(&self) -> Vec<(TableId, PartitionId, Partition)> {
         let slots = self.all_slots().into_iter().filter(|slot| slot.primary().is_none());
         slots.filter_map(|slot| Some((slot.table()?, slot.id, slot.fit_partition().ok()?))).collect()
     }

@@ -1,4 +1,4 @@
-//! Uploads snapshots and journal entries of the partitions held here to the object store.
+//! Uploads snapshots of the partitions held here to the object store.
 use std::collections::BTreeSet;
 
 use ancho_common::{
@@ -12,8 +12,7 @@ use bytes::Bytes;
 
 use super::PartitionHost;
 use crate::{
-    ids::write_id,
-    snapshots::{Uploader, arrived, files_of, objects_of, upload_files, upload_runs},
+    snapshots::{arrived, files_of, objects_of, upload_files, upload_runs},
     storage::from_storage,
 };
 
@@ -70,26 +69,5 @@ impl PartitionHost {
             uploaded_bytes: data_bytes + run_bytes + object.bytes,
             manifest: Some((&object).into()),
         })
-    }
-
-    /// Brings a sealed write into the journal, and answers once it is there.
-    ///
-    /// # Errors
-    /// As [`export_staged`](Self::export_staged); `Unavailable` where the store does not answer.
-    pub(crate) async fn journal(&self, request: proto::JournalRequest) -> Result<proto::JournalReply> {
-        let proto::JournalRequest { epoch, location, folder, least_version, .. } = request;
-        let (id, write) = (PartitionId(request.partition_id), write_id(&request.write_id)?);
-        let (assignment, _) = self.writable(id, epoch, None).await?;
-        let committed = assignment.snapshot.filter(|stored| stored.location == location && stored.folder == folder);
-        let uploader = Uploader {
-            journal: self.journal_of(id)?,
-            partition: self.reached(id, epoch, least_version, None).await?,
-            store: self.snapshots().store(&location)?,
-            committed: committed.and_then(|stored| self.snapshots().trusted(stored.manifest.as_ref())),
-            location,
-            folder,
-        };
-        let (manifest, files) = self.export_staged(id, epoch, write).await?;
-        uploader.append(write, &manifest.without_cold_files(), &files, least_version).await
     }
 }

@@ -2,72 +2,51 @@
 //! schedulers get a checkpoint, the manifest of a version from which the write can be replayed.
 //!
 //! A checkpoint serves many writes. A write waits for a new one only if it deletes rows of a file that compaction has made since;
-//! otherwise the next is made in the background when the journal has grown.
+//! otherwise the next is made when the journal has grown, or when the leader asks for one that is due.
+mod known;
+
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::WriteId,
     snapshot::{SnapshotStore, StoredObject, names},
 };
 use ancho_proto::v1 as proto;
-use cayenne::{FileSource, ManifestFile, Partition, StagedManifest};
+use cayenne::{FileSource, ManifestFile, Partition, PartitionManifest, PinnedVersion, StagedManifest};
 use futures::future::try_join3;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use super::upload::{files_of, upload_files};
+use self::known::{Checkpoint, Contents, Known};
+use super::{
+    Snapshots,
+    upload::{objects_of, upload_files},
+};
 use crate::{metric, storage::from_storage};
-
-/// After so many versions the next checkpoint is made: a restore replays about as many.
-const CHECKPOINT_EVERY: u64 = 32;
-/// For so long an upload is taken to be there although no commit may name it. Far less than the day after which the schedulers
-/// remove such objects.
-const TRUSTED_FOR: Duration = Duration::from_secs(3600);
 
 /// What the primary knows of a partition's journal, under one epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     /// By location.
     known: Mutex<HashMap<String, Known>>,
-    /// Held while a checkpoint is made.
-    making: Arc<tokio::sync::Mutex<()>>,
+    /// Held while the files of a checkpoint are uploaded, so that concurrent ones share them.
+    uploading: tokio::sync::Mutex<()>,
 }
 
-#[derive(Debug, Default)]
-struct Known {
-    checkpoint: Option<Arc<Checkpoint>>,
-    /// Files that writes have brought, and when. Replaying brings them back.
-    written: HashMap<Uuid, Instant>,
-}
-
-#[derive(Debug)]
-struct Checkpoint {
-    manifest: StoredObject,
-    version: u64,
-    generation: u64,
-    files: BTreeSet<Uuid>,
-    begun: Instant,
-}
-
-impl Checkpoint {
-    fn is_old_at(&self, version: u64) -> bool {
-        version >= self.version + CHECKPOINT_EVERY
+impl Journal {
+    fn at<T>(&self, location: &str, look: impl FnOnce(&mut Known) -> T) -> T {
+        look(self.known.lock().entry(location.to_owned()).or_default())
     }
-}
 
-impl Known {
-    /// The checkpoint, if replaying from it brings all files whose rows the write deletes.
-    fn suiting(&self, write: &StagedManifest, least_version: u64) -> Option<Arc<Checkpoint>> {
-        let checkpoint =
-            self.checkpoint.clone().filter(|c| c.version >= least_version && c.begun.elapsed() < TRUSTED_FOR)?;
-        let own = |id: &Uuid| write.files.iter().any(|file| file.id == *id);
-        let comes = |id: &Uuid| checkpoint.files.contains(id) || self.written.contains_key(id) || own(id);
-        write.deletes.iter().all(|vector| comes(&vector.file)).then_some(checkpoint)
+    /// Whether the pinned files need a checkpoint that no write has brought.
+    pub(crate) fn is_due(&self, location: &str, pin: &PinnedVersion) -> bool {
+        let files = || pin.data_files().into_iter().map(|file| (file.id, file.stored.bytes)).collect();
+        self.at(location, |known| known.is_due((pin.version(), pin.generation()), files, Instant::now()))
     }
 }
 
@@ -97,76 +76,111 @@ impl Uploader {
             self.put_files(files, manifest.files.iter().collect()),
         )
         .await?;
-        self.known(|known| known.written.extend(manifest.files.iter().map(|file| (file.id, Instant::now()))));
-        if checkpoint.is_old_at(manifest.version) {
-            self.checkpoint_soon(manifest.version);
+        self.known(|known| known.add_written(manifest.files.iter().map(|file| file.id)));
+        if self.known(|known| known.claim_checkpoint(manifest.version)) {
+            tokio::spawn(async move {
+                if let Err(error) = self.checkpoint(None).await {
+                    tracing::warn!(folder = self.folder, %error, "a journal grows until a checkpoint can be made");
+                }
+            });
         }
         Ok(proto::JournalReply {
             checkpoint: Some((&checkpoint.manifest).into()),
-            version: checkpoint.version,
+            version: checkpoint.contents.version,
             generation: checkpoint.generation,
             write: Some((&object).into()),
         })
     }
 
+    /// Uploads a checkpoint if one is due. `writes` are the entries of the journal.
+    pub(crate) async fn catch_up(
+        &self,
+        snapshots: &Snapshots,
+        writes: &[StoredObject],
+    ) -> Result<Option<Arc<Checkpoint>>> {
+        self.read_recorded().await?;
+        let pin = self.partition.pin(None).map_err(not_exported)?;
+        self.read_writes(&pin, writes).await?;
+        if !self.journal.is_due(&self.location, &pin) {
+            return Ok(None);
+        }
+        match self.known(|known| known.checkpoint_of((pin.version(), pin.generation()))) {
+            Some(unrecorded) => Ok(Some(unrecorded)),
+            None => self.checkpoint(Some(snapshots)).await.map(Some),
+        }
+    }
+
     fn known<T>(&self, look: impl FnOnce(&mut Known) -> T) -> T {
-        look(self.journal.known.lock().entry(self.location.clone()).or_default())
+        self.journal.at(&self.location, look)
     }
 
     async fn checkpoint_for(&self, write: &StagedManifest, least_version: u64) -> Result<Arc<Checkpoint>> {
-        let suiting = || self.known(|known| known.suiting(write, least_version));
-        if let Some(checkpoint) = suiting() {
-            return Ok(checkpoint);
-        }
-        let _one = self.journal.making.lock().await;
-        match suiting() {
-            Some(made_meanwhile) => Ok(made_meanwhile),
-            None => self.checkpoint().await,
+        match self.known(|known| known.suiting(write, least_version)) {
+            Some(checkpoint) => Ok(checkpoint),
+            None => self.checkpoint(None).await,
         }
     }
 
-    fn checkpoint_soon(self, version: u64) {
-        let Ok(one) = Arc::clone(&self.journal.making).try_lock_owned() else { return };
-        // The one that an earlier write asked for may have been finished during this write's upload.
-        if self.known(|known| known.checkpoint.as_ref().is_some_and(|newest| !newest.is_old_at(version))) {
-            return;
-        }
-        tokio::spawn(async move {
-            if let Err(error) = self.checkpoint().await {
-                tracing::warn!(folder = self.folder, %error, "a journal grows until a checkpoint can be made");
-            }
-            drop(one);
-        });
-    }
-
-    /// Uploads the current version. To be called with the lock for that held.
-    async fn checkpoint(&self) -> Result<Arc<Checkpoint>> {
+    /// Uploads the current version. One that no write waits for takes its turn among the `background` uploads.
+    async fn checkpoint(&self, background: Option<&Snapshots>) -> Result<Arc<Checkpoint>> {
         let begun = Instant::now();
         let pin = self.partition.pin(None).map_err(not_exported)?;
         let manifest = pin.export().await.map_err(not_exported)?.without_cold_files();
-        let files: BTreeSet<Uuid> = manifest.files.iter().map(|file| file.id).collect();
-        let mut there = match &self.committed {
-            Some(committed) => files_of(&self.store, committed).await,
-            None => BTreeSet::new(),
-        };
-        self.known(|known| {
-            // What is older than the former checkpoint and not in this one was rewritten, or never committed.
-            let since = known.checkpoint.as_ref().map(|former| former.begun);
-            known.written.retain(|id, at| at.elapsed() < TRUSTED_FOR && (files.contains(id) || Some(*at) > since));
-            there.extend(known.written.keys());
-        });
-        self.put_files(&pin, manifest.files.iter().filter(|file| !there.contains(&file.id)).collect()).await?;
-        let object =
-            self.put(names::checkpoint(&self.folder, Uuid::now_v7()), manifest.encode().map_err(not_exported)?).await?;
-        let made = Arc::new(Checkpoint {
-            manifest: object,
-            version: manifest.version,
-            generation: manifest.generation,
-            files,
-            begun,
-        });
-        self.known(|known| known.checkpoint = Some(Arc::clone(&made)));
+        self.read_recorded().await?;
+        self.put_missing(&pin, manifest.files.iter().collect(), background).await?;
+        let key = names::checkpoint(&self.folder, Uuid::now_v7());
+        let object = self.put(key, manifest.encode().map_err(not_exported)?).await?;
+        let contents = Arc::new(contents_of(&object, &manifest));
+        let made = Arc::new(Checkpoint { manifest: object, generation: manifest.generation, contents, begun });
+        self.known(|known| known.add_checkpoint(&made));
         Ok(made)
+    }
+
+    /// Learns what the committed checkpoint names. If that is damaged, all files are uploaded again.
+    async fn read_recorded(&self) -> Result<()> {
+        let contents = match &self.committed {
+            Some(object) if self.known(|known| known.recognize(&object.key)) => return Ok(()),
+            Some(object) => {
+                let manifest = self.read(object).await?.and_then(|json| PartitionManifest::decode(&json).ok());
+                manifest.map(|manifest| contents_of(object, &manifest))
+            }
+            None => None,
+        };
+        self.known(|known| known.set_recorded(contents));
+        Ok(())
+    }
+
+    /// Learns which files came with writes from before this primary, so that they are not uploaded again.
+    async fn read_writes(&self, pin: &PinnedVersion, writes: &[StoredObject]) -> Result<()> {
+        if self.known(|known| known.has_checkpoint()) {
+            return Ok(());
+        }
+        let mut unknown: BTreeSet<Uuid> = pin.data_files().into_iter().map(|file| file.id).collect();
+        self.known(|known| unknown.retain(|id| !known.is_restored(*id)));
+        for object in writes.iter().rev() {
+            if unknown.is_empty() {
+                break;
+            }
+            let manifest = self.read(object).await?.and_then(|json| StagedManifest::decode(&json).ok());
+            let ids = manifest.into_iter().flat_map(|manifest| manifest.files).map(|file| file.id);
+            let ids: Vec<Uuid> = ids.filter(|id| unknown.remove(id)).collect();
+            self.known(|known| {
+                known.add_written(ids.iter().copied());
+                known.add_objects(ids);
+            });
+        }
+        Ok(())
+    }
+
+    /// `None` for a manifest that is damaged.
+    async fn read(&self, manifest: &StoredObject) -> Result<Option<bytes::Bytes>> {
+        match self.store.read_checked(manifest).await {
+            Err(error) if error.kind == ErrorKind::Corrupt => {
+                tracing::warn!(%error, "a manifest of a journal is damaged; its files are uploaded again");
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
     }
 
     async fn put(&self, key: String, json: Vec<u8>) -> Result<StoredObject> {
@@ -176,11 +190,39 @@ impl Uploader {
         Ok(object)
     }
 
+    /// Uploads those of a checkpoint's files that the journal's folder lacks.
+    async fn put_missing(
+        &self,
+        source: &dyn FileSource,
+        mut files: Vec<&ManifestFile>,
+        background: Option<&Snapshots>,
+    ) -> Result<()> {
+        self.known(|known| files.retain(|file| !known.has_object(file.id)));
+        if files.is_empty() {
+            return Ok(());
+        }
+        let bytes: u64 = files.iter().map(|file| file.bytes).sum();
+        // Before the lock, which a write may wait for.
+        let _turn = match background {
+            Some(snapshots) => Some(snapshots.upload_turn(bytes).await?),
+            None => None,
+        };
+        let _one = self.journal.uploading.lock().await;
+        self.known(|known| files.retain(|file| !known.has_object(file.id)));
+        self.put_files(source, files).await
+    }
+
     async fn put_files(&self, source: &dyn FileSource, files: Vec<&ManifestFile>) -> Result<()> {
         upload_files((&self.store, &self.folder), (source, self.partition.dir()), &files).await?;
+        self.known(|known| known.add_objects(files.iter().map(|file| file.id)));
         metrics::counter!(metric::JOURNAL_BYTES).increment(files.iter().map(|file| file.bytes).sum());
         Ok(())
     }
+}
+
+fn contents_of(object: &StoredObject, manifest: &PartitionManifest) -> Contents {
+    let files: BTreeMap<Uuid, u64> = manifest.files.iter().map(|file| (file.id, file.bytes)).collect();
+    Contents { key: object.key.clone(), version: manifest.version, files, objects: objects_of(manifest).collect() }
 }
 
 fn not_exported(error: cayenne::Error) -> Error {

@@ -106,6 +106,7 @@ async fn submit(node: &RaftNode, command: AnyCommand) -> Result<AnyOutcome> {
             (Need::of(&node.state(), command), is_ddl(command))
         }
         AnyCommand::Added(crate::state::AddedCommand::Departures(_)) => (Need::None, false),
+        AnyCommand::Added(crate::state::AddedCommand::RecordCheckpoints { .. }) => (Need::None, false),
         AnyCommand::Wrapped(_) | AnyCommand::Added(_) => (Need::BestEffort, true),
     };
     Box::pin(node.before_proposal(need)).await?;

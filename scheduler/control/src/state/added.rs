@@ -18,6 +18,12 @@ pub enum AddedCommand {
         table: TableId,
         snapshots: Vec<Uuid>,
     },
+    /// Gives the journals of a table checkpoints that no write has brought.
+    RecordCheckpoints {
+        table: TableId,
+        location: Box<ancho_core::snapshot::SnapshotLocation>,
+        checkpoints: Vec<super::NewCheckpoint>,
+    },
     Functions(super::functions::FunctionChange),
     #[cfg(test)]
     Probe(super::tests::added::Probe),

@@ -75,6 +75,10 @@ impl ClusterState {
                     self.snapshots.expire(table, &snapshots);
                     Ok(Outcome::Done.into())
                 }
+                super::AddedCommand::RecordCheckpoints { table, location, checkpoints } => {
+                    self.record_checkpoints(table, &location, &checkpoints);
+                    Ok(Outcome::Done.into())
+                }
                 super::AddedCommand::Functions(change) => self.change_functions(change).map(AnyOutcome::from),
                 #[cfg(test)]
                 super::AddedCommand::Probe(probe) => probe.apply(self),

@@ -42,6 +42,17 @@ impl Journal {
         let skipped = usize::try_from(version.checked_sub(self.first_version())?).ok()?;
         Some(self.former.iter().flat_map(|former| &former.1).chain(&self.entries).skip(skipped).collect())
     }
+
+    /// Begins at a checkpoint if that is newer, and returns whether it is.
+    pub(super) fn advance(&mut self, checkpoint: Checkpoint) -> bool {
+        let is_newer = checkpoint.is_newer_than(&self.checkpoint);
+        if is_newer {
+            let covered = usize::try_from(checkpoint.version - self.checkpoint.version).unwrap_or(usize::MAX);
+            let covered = self.entries.drain(..covered.min(self.entries.len())).collect();
+            self.former = Some(Arc::new((std::mem::replace(&mut self.checkpoint, checkpoint), covered)));
+        }
+        is_newer
+    }
 }
 
 /// The manifest of a version in the store, with all its data files.
@@ -107,11 +118,7 @@ impl Partition {
             Some(journal) => Arc::unwrap_or_clone(journal),
             None => Journal { location, checkpoint: checkpoint.clone(), entries: Vec::new(), former: None },
         };
-        if checkpoint.is_newer_than(&journal.checkpoint) {
-            let covered = usize::try_from(checkpoint.version - journal.checkpoint.version).unwrap_or(usize::MAX);
-            let covered = journal.entries.drain(..covered.min(journal.entries.len())).collect();
-            journal.former = Some(Arc::new((std::mem::replace(&mut journal.checkpoint, checkpoint), covered)));
-        }
+        journal.advance(checkpoint);
         journal.entries.push(JournalEntry::Write(write_id, write));
         self.journal = Some(Arc::new(journal));
     }

@@ -4,6 +4,7 @@
 //! the [`Request`]: no clock, no randomness, no I/O. Times and ids arrive inside the request; placement decisions are
 //! made by the leader before it proposes ([`crate::placement`]) and arrive as plain data, so that schedulers of
 //! different releases cannot disagree about them.
+mod checkpoints;
 mod cluster;
 mod command;
 
@@ -92,6 +93,8 @@ pub use any::{AnyCommand, AnyOutcome, AnyRequest, AnyResponse, AnyWrapper};
 pub use backups::{BackupChange, Coverage, JournalMode, NewBackup, Restores};
 pub use catalog::{Catalog, CatalogChange};
 pub use changes::TableChange;
+#[doc(hidden)]
+pub use checkpoints::NewCheckpoint;
 pub use cluster::{
     Awaited, ClusterState, ColumnSummary, CommitRecord, Dataset, Executor, Liveness, Load, Partition, Schema, Table,
     TableName,

@@ -59,6 +59,7 @@ impl AnyCommand {
                 super::AddedCommand::WorkloadClasses(_)
                 | super::AddedCommand::Departures(_)
                 | super::AddedCommand::ExpireSnapshots { .. }
+                | super::AddedCommand::RecordCheckpoints { .. }
                 | super::AddedCommand::Functions(_) => ClusterVersion::V4,
                 #[cfg(test)]
                 super::AddedCommand::Probe(ref probe) => probe.since,

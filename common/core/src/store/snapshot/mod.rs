@@ -28,6 +28,8 @@ pub mod change;
 pub mod events;
 mod folder;
 pub mod head;
+#[doc(hidden)]
+pub mod journal_calls;
 pub mod location;
 pub mod names;
 pub mod newer;

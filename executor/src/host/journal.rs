@@ -1,0 +1,99 @@
+//! Brings the writes and checkpoints of the partitions held here into their journals.
+use std::{collections::HashMap, future::ready, sync::Arc};
+
+use ancho_common::{
+    error::{Error, Result},
+    ids::{PartitionId, TableId},
+    node_calls::{NodeCalls, decode, encode},
+    snapshot::journal_calls::{
+        DUE_CALL, DuePartitions, JournalPart, JournalUpload, JournaledTables, UPLOAD_CALL, UploadedPart,
+    },
+};
+use ancho_proto::v1 as proto;
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+
+use super::PartitionHost;
+use crate::{ids::write_id, snapshots::Uploader};
+
+/// Partitions of one call that are worked on at a time.
+const PARTS_AT_ONCE: usize = 16;
+
+impl PartitionHost {
+    /// Answers the calls of [`ancho_common::snapshot::journal_calls`].
+    pub(crate) fn serve_journals(self: &Arc<Self>, calls: &NodeCalls) {
+        let host = Arc::clone(self);
+        calls.serve(DUE_CALL, move |body| Box::pin(ready(host.due_checkpoints(&body))));
+        let host = Arc::clone(self);
+        calls.serve(UPLOAD_CALL, move |body| {
+            // On its own task: an upload that outlasts one caller is finished for the next.
+            let uploading = tokio::spawn(Arc::clone(&host).upload_journals(body));
+            Box::pin(async move { uploading.await.map_err(|e| Error::internal(format!("journaling stopped: {e}")))? })
+        });
+    }
+
+    fn due_checkpoints(&self, body: &[u8]) -> Result<Bytes> {
+        let tables: JournaledTables = decode(body)?;
+        let locations: HashMap<TableId, String> = tables.into_iter().collect();
+        let mut due = DuePartitions::new();
+        for (table, id, partition) in self.primary_partitions() {
+            if let Some(location) = locations.get(&table)
+                && let (Ok(journal), Ok(pin)) = (self.journal_of(id), partition.pin(None))
+                && journal.is_due(location, &pin)
+            {
+                due.push((table, id));
+            }
+        }
+        encode(&due)
+    }
+
+    async fn upload_journals(self: Arc<Self>, body: Bytes) -> Result<Bytes> {
+        let upload: JournalUpload = decode(&body)?;
+        let mut work = Vec::new();
+        for part in &upload.parts {
+            work.push(self.upload_part(&upload, part));
+        }
+        let uploaded: Result<Vec<_>> = stream::iter(work).buffer_unordered(PARTS_AT_ONCE).try_collect().await;
+        encode(&uploaded.map_err(|e| self.excuse(e))?.into_iter().flatten().collect::<Vec<_>>())
+    }
+
+    async fn upload_part(&self, upload: &JournalUpload, part: &JournalPart) -> Result<Option<UploadedPart>> {
+        self.writable(part.partition, part.epoch, None).await?;
+        let recorded = part.recorded.as_ref().map(proto::StoredObject::from);
+        let uploader = Uploader {
+            journal: self.journal_of(part.partition)?,
+            partition: self.reached(part.partition, part.epoch, part.version, part.made_by).await?,
+            store: self.snapshots().store(&upload.location)?,
+            committed: self.snapshots().trusted(recorded.as_ref()),
+            location: upload.location.clone(),
+            folder: part.folder.clone(),
+        };
+        Ok(uploader.catch_up(self.snapshots(), &part.writes).await?.map(|made| UploadedPart {
+            partition: part.partition,
+            checkpoint: made.manifest.clone(),
+            version: made.contents.version,
+            generation: made.generation,
+        }))
+    }
+
+    /// Brings a sealed write into the journal, and answers once it is there.
+    ///
+    /// # Errors
+    /// As [`export_staged`](Self::export_staged); `Unavailable` where the store does not answer.
+    pub(crate) async fn journal(&self, request: proto::JournalRequest) -> Result<proto::JournalReply> {
+        let proto::JournalRequest { epoch, location, folder, least_version, .. } = request;
+        let (id, write) = (PartitionId(request.partition_id), write_id(&request.write_id)?);
+        let (assignment, _) = self.writable(id, epoch, None).await?;
+        let committed = assignment.snapshot.filter(|stored| stored.location == location && stored.folder == folder);
+        let uploader = Uploader {
+            journal: self.journal_of(id)?,
+            partition: self.reached(id, epoch, least_version, None).await?,
+            store: self.snapshots().store(&location)?,
+            committed: committed.and_then(|stored| self.snapshots().trusted(stored.manifest.as_ref())),
+            location,
+            folder,
+        };
+        let (manifest, files) = self.export_staged(id, epoch, write).await?;
+        uploader.append(write, &manifest.without_cold_files(), &files, least_version).await
+    }
+}
