@@ -40,6 +40,14 @@ pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute) {
     let mut wakeups = Wakeups::new(engine.node().watch(), LOOK_EVERY);
     loop {
         let state = wakeups.next().await;
+        for table in state.listed().filter(|table| table.load.is_none()) {
+            let Some(growth) = policy.growth(&state, table) else { continue };
+            tracing::info!(table = %table.name, rows = table.rows(), "adding partitions to a table");
+            if let Err(error) = relayout::change(engine.node(), growth).await {
+                tracing::warn!(table = %table.name, %error, "the table keeps its partitions for now");
+                wakeups.at(Instant::now() + FIRST_PAUSE);
+            }
+        }
         // One that waits for a lost executor holds no other table up.
         if state.relayouts().any(|(id, job)| job.is_active() && is_served(&state, id)) {
             continue;

@@ -26,6 +26,7 @@ enum Message {
     Rows { sender: String, batch: RecordBatch, bytes: usize },
     Deletes(RecordBatch),
     Updates(UpdateForm, RecordBatch),
+    Pause,
     Finish(Option<TransactionPart>),
 }
 
@@ -102,6 +103,11 @@ impl FeedSender {
         self.hand_on(Message::Rows { sender: sender.to_owned(), batch, bytes }).await
     }
 
+    /// Ends the open file, since a sender has gone on to other partitions. `false` when the writer has ended.
+    pub(super) async fn pause(&self) -> bool {
+        self.hand_on(Message::Pause).await
+    }
+
     async fn hand_on(&self, message: Message) -> bool {
         tokio::select! {
             biased;
@@ -142,6 +148,11 @@ async fn run(
                 biased;
                 () = write.cancel.cancelled() => return given_up(),
                 taken = Box::pin(part.update(update, batch)) => taken?,
+            },
+            Some(Message::Pause) => tokio::select! {
+                biased;
+                () = write.cancel.cancelled() => return given_up(),
+                paused = Box::pin(part.pause()) => paused?,
             },
             Some(Message::Deletes(names)) => part.delete(&names)?,
             Some(Message::Finish(within)) => loop {

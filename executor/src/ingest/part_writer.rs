@@ -188,6 +188,12 @@ impl PartWriter {
         Ok(Staged { summary: own, whole, base_version })
     }
 
+    /// Writes the rows that wait and ends their file, which frees the memory of both.
+    pub(super) async fn pause(&mut self) -> Result<()> {
+        self.write_held().await?;
+        if self.has_file() { self.end_file().await } else { Ok(()) }
+    }
+
     /// Gives the open file back.
     pub(super) async fn end_file(&mut self) -> Result<()> {
         let _turn = self.turns.acquire().await;

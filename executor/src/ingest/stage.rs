@@ -123,6 +123,9 @@ impl Ingest {
                 entry.insert_entry(Route { epoch: batch.epoch, feed, received: Received::default() }).into_mut()
             }
         };
+        if batch.ipc.is_empty() {
+            return if route.feed.pause().await { Ok(()) } else { Err(fault_of(write)) };
+        }
         let message_bytes = ancho_common::ipc::expanded_size(&batch.ipc);
         let batches = decode::batches(batch.ipc).await?;
         // Buffers of the batches are copies of parts of the message.

@@ -382,6 +382,9 @@ fn substitute_spec(table: &Table, lost: &Partition) -> PartitionSpec {
     if !table.partition_spec.is_numbered() {
         return table.partition_spec.clone();
     }
+    if lost.key.0.is_empty() {
+        return PartitionSpec::default();
+    }
     // A partition expression has to read a column.
     let (column, number) = (table.schema.0.field(0).name().replace('"', "\"\""), &lost.key);
     PartitionSpec::new(vec![format!("CASE WHEN \"{column}\" IS NULL THEN {number} ELSE {number} END")])

@@ -183,6 +183,7 @@ impl Forwarding<'_> {
     /// The target with the routes that earlier chunks took.
     fn routed(&self, progress: &Progress) -> WriteTarget {
         WriteTarget {
+            partition_spec: self.writer.grown().unwrap_or(&self.target.partition_spec).clone(),
             routes: progress.sent.values().map(|sent| sent.route.clone()).collect(),
             ..WriteTarget::clone(self.target)
         }

@@ -17,6 +17,7 @@ mod first_load;
 mod forward;
 mod gaps;
 pub(crate) mod generated;
+mod growing;
 pub(crate) mod held;
 pub(crate) mod keys;
 mod literal;
@@ -178,6 +179,8 @@ pub struct Writer {
     reads: Option<Arc<Reads>>,
     /// The identity values of a statement that may run again.
     draws: Option<Arc<Draws>>,
+    /// Where the rest of an ingestion goes, once its table has gained partitions.
+    grown: Option<Arc<std::sync::OnceLock<ancho_common::partition::PartitionSpec>>>,
     /// Of a transaction with savepoints.
     log: Option<Arc<rewind::WriteLog>>,
     /// The DDL that commits with a transaction.
@@ -213,6 +216,7 @@ impl Writer {
             copies: Copies::default(),
             reads: None,
             draws: None,
+            grown: None,
             log: None,
             definitions: None,
             renews_checkpoints: false,
@@ -294,7 +298,8 @@ impl Writer {
         }
         let (state, table) = laid_out.as_ref().map_or((state, table), |(state, table)| (&**state, &**table));
         let based_on = based_on(state, table, &input, kind)?;
-        let new_target = || target(state, table, kind);
+        let routing = Box::pin(self.routing_for_plan((state, table, kind), &input)).await;
+        let new_target = || target(state, table, kind).map(|target| growing::routed_by(target, routing.as_ref()));
         let input = in_key_order(table, input)?;
         let sent = self.stage(attempt, (table, kind), input, new_target, Delivery::default(), caller).await?;
         let commit = Commit { based_on, ..Commit::new(kind, asked_by(caller, sent.affected_rows())) };
@@ -399,7 +404,8 @@ impl Writer {
         };
         let (state, table) = laid_out.as_ref().map_or((state, table), |(state, table)| (&**state, &**table));
         let delivery = Delivery { ahead: false, wait: self.partition_wait };
-        let sent = self.stage_stream((table, kind), target(state, table, kind)?, rows, delivery, caller).await?;
+        let (sender, target, rows) = self.growing((state, table, kind), target(state, table, kind)?, rows);
+        let sent = sender.stage_stream((table, kind), target, rows, delivery, caller).await?;
         let commit = Commit::new(kind, asked_by(caller, sent.affected_rows()));
         self.end(table, sent, commit, caller).await
     }

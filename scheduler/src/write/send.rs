@@ -294,7 +294,12 @@ impl Writer {
             rows = always_concatenated(rows);
         }
         let routed = async {
+            let mut has_grown = false;
             while let Some(batch) = rows.try_next().await? {
+                if let Some(spec) = self.grown().filter(|_| !has_grown) {
+                    router.spread_over(spec);
+                    has_grown = true;
+                }
                 let changes = target.form.split(&batch)?;
                 if let Some(added) = changes.added {
                     let mut added = fitting.fit(&added)?;

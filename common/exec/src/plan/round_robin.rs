@@ -1,42 +1,74 @@
 //! Chooses the partitions for the rows of one sender, where any partition may hold any row.
 //!
 //! Runs of consecutive rows go to the partitions in turn. Nothing is hashed or copied, a small write reaches one
-//! partition, and rows that come in time order keep narrow zone maps.
-use ancho_core::partition::{
-    PartitionKey, PartitionSpec,
-    auto::{AutoLayout, SpreadBy},
+//! partition, and rows that come in time order keep narrow zone maps. With a window, a few partitions get a file's worth
+//! of rows before the next ones get any, so that their owners have few files open.
+use ancho_core::{
+    ids::WriteId,
+    partition::{
+        PartitionKey, PartitionSpec,
+        auto::{AutoLayout, Rotation, SpreadBy},
+    },
 };
 use arrow::array::RecordBatch;
 
+use super::router::encoding::encoded_bytes;
+
 /// Runs double in length after so many laps. The last lap is incomplete, so this bounds the imbalance.
 const LAPS: usize = 8;
+/// A write that takes its window round so often is long enough to pay for an open file in every partition.
+const WINDOW_LAPS: usize = 2;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct RoundRobin {
-    partitions: u32,
-    current: u32,
+    rotation: Rotation,
+    /// Where in the keys a round begins.
+    first: usize,
+    /// The runs that this round has had.
+    turn: usize,
     run_rows: usize,
     /// Rows that the current run still takes.
     left: usize,
-    runs: usize,
+    laps: usize,
+    sent_rows: u64,
+    window_rows: u64,
+    window_bytes: u64,
+    /// How far the window has moved.
+    passed: usize,
+    filled: Vec<PartitionKey>,
 }
 
 impl RoundRobin {
-    /// `None` unless the partitions are numbered. Senders do not know of each other, so each starts at random.
+    /// `None` unless the partitions are numbered. Writes do not know of each other, so each sender starts at random.
     pub(super) fn of(spec: &PartitionSpec) -> Option<Self> {
-        let AutoLayout { count, by: SpreadBy::Runs(rows) } = spec.auto_layout()? else { return None };
-        let (current, run_rows) = (uuid::Uuid::new_v4().as_fields().0 % count, rows as usize);
-        Some(Self { partitions: count, current, run_rows, left: run_rows, runs: 0 })
+        let layout = spec.auto_layout()?;
+        let AutoLayout { by: SpreadBy::Runs(rows), .. } = layout else { return None };
+        let rotation = Rotation::of(spec).unwrap_or_else(|| Rotation { keys: layout.keys(), ..Rotation::default() });
+        let (first, run_rows) = (uuid::Uuid::new_v4().as_fields().0 as usize % rotation.keys.len(), rows as usize);
+        Some(Self { rotation, first, run_rows, left: run_rows, ..Self::default() })
+    }
+
+    /// Keeps the windows of a write's senders apart.
+    pub(super) fn start_as(&mut self, write: WriteId, sender: usize, senders: usize) {
+        if self.rotation.window.is_some() {
+            // The end of a write's ID is random.
+            let (offset, count) = (usize::from(write.0.as_bytes()[15]), self.rotation.keys.len());
+            self.first = (offset + sender * count / senders.max(1)) % count;
+        }
     }
 
     /// The next rows as slices, in their order.
     pub(super) fn split(&mut self, batch: &RecordBatch) -> Vec<(PartitionKey, RecordBatch)> {
+        let bytes: usize = self.rotation.window.map_or(0, |_| batch.columns().iter().map(encoded_bytes).sum());
         let (mut parts, mut start) = (Vec::new(), 0);
         while start < batch.num_rows() {
             let rows = self.left.min(batch.num_rows() - start);
-            parts.push((AutoLayout::key(self.current), batch.slice(start, rows)));
+            parts.push((self.key(self.turn), batch.slice(start, rows)));
             start += rows;
             self.left -= rows;
+            self.sent_rows += rows as u64;
+            self.window_rows += rows as u64;
+            self.window_bytes += (bytes * rows / batch.num_rows()) as u64;
             if self.left == 0 {
                 self.start_run();
             }
@@ -44,13 +76,53 @@ impl RoundRobin {
         parts
     }
 
+    /// The partitions that the window has left since the last call.
+    pub(super) fn take_filled(&mut self) -> Vec<PartitionKey> {
+        std::mem::take(&mut self.filled)
+    }
+
+    fn key(&self, turn: usize) -> PartitionKey {
+        self.rotation.keys[(self.first + turn) % self.rotation.keys.len()].clone()
+    }
+
     fn start_run(&mut self) {
-        self.current = (self.current + 1) % self.partitions;
-        self.runs += 1;
-        if self.runs.is_multiple_of(LAPS * self.partitions as usize) {
-            self.run_rows *= 2;
+        let count = self.rotation.keys.len();
+        let width = self.rotation.window.map_or(count, |window| window.partitions.min(count));
+        self.turn += 1;
+        if self.turn >= width {
+            self.turn = 0;
+            self.end_round(width);
         }
         self.left = self.run_rows;
+    }
+
+    fn end_round(&mut self, width: usize) {
+        if let Some(window) = self.rotation.window {
+            if self.window_rows / (width as u64) < window.rows && self.window_bytes / (width as u64) < window.bytes {
+                return;
+            }
+            self.move_window(width);
+        } else {
+            self.laps += 1;
+            if self.laps.is_multiple_of(LAPS) {
+                self.run_rows *= 2;
+            }
+        }
+        if self.sent_rows >= self.rotation.join_after {
+            self.rotation.keys.append(&mut self.rotation.later);
+        }
+    }
+
+    fn move_window(&mut self, width: usize) {
+        for turn in 0..width {
+            self.filled.push(self.key(turn));
+        }
+        self.first = (self.first + width) % self.rotation.keys.len();
+        self.passed += width;
+        (self.window_rows, self.window_bytes) = (0, 0);
+        if self.passed >= WINDOW_LAPS * self.rotation.keys.len() {
+            self.rotation.window = None;
+        }
     }
 }
 
@@ -58,6 +130,7 @@ impl RoundRobin {
 mod tests {
     use std::{collections::BTreeMap, sync::Arc};
 
+    use ancho_core::partition::auto::Window;
     use arrow::{
         array::{ArrayRef, AsArray, Int32Array},
         datatypes::Int32Type,
@@ -81,5 +154,61 @@ mod tests {
         let mut all: Vec<i32> = partitions.into_values().flatten().collect();
         all.sort_unstable();
         assert!(all.into_iter().eq(0..100_000));
+    }
+
+    fn sender(keys: std::ops::Range<u32>, later: std::ops::Range<u32>, window: Option<Window>) -> RoundRobin {
+        let (keys, later) = (keys.map(AutoLayout::key).collect(), later.map(AutoLayout::key).collect());
+        RoundRobin::of(&Rotation { keys, later, join_after: 1000, window }.spec(16, 10)).unwrap()
+    }
+
+    /// Sends one batch, and returns the rows of each partition that got any.
+    fn send(sender: &mut RoundRobin, rows: i32) -> BTreeMap<PartitionKey, usize> {
+        let values = Arc::new(Int32Array::from_iter_values(0..rows)) as ArrayRef;
+        let mut sent = BTreeMap::new();
+        for (key, part) in sender.split(&RecordBatch::try_from_iter([("v", values)]).unwrap()) {
+            *sent.entry(key).or_default() += part.num_rows();
+        }
+        sent
+    }
+
+    #[test]
+    fn a_window_fills_a_few_partitions_at_a_time_until_the_write_is_long() {
+        let mut sender = sender(0..16, 0..0, Some(Window { partitions: 2, rows: 100, bytes: u64::MAX }));
+        let mut visits: BTreeMap<PartitionKey, usize> = BTreeMap::new();
+        for _ in 0..16 {
+            let (sent, mut filled) = (send(&mut sender, 200), sender.take_filled());
+            filled.sort();
+            assert!(sent.values().eq(&[100, 100]) && sent.keys().eq(&filled), "{sent:?} {filled:?}");
+            for key in filled {
+                *visits.entry(key).or_default() += 1;
+            }
+        }
+        assert!(visits.values().eq(&[2; 16]));
+        assert_eq!((send(&mut sender, 3200).len(), sender.take_filled().len()), (16, 0));
+    }
+
+    #[test]
+    fn a_window_also_moves_by_bytes() {
+        let mut sender = sender(0..16, 0..0, Some(Window { partitions: 2, rows: u64::MAX, bytes: 40_000 }));
+        assert_eq!((send(&mut sender, 30_000).len(), sender.take_filled().len()), (4, 2));
+    }
+
+    #[test]
+    fn the_senders_of_a_write_begin_in_different_partitions() {
+        let (write, mut all) = (WriteId::new(), BTreeMap::new());
+        for number in 0..4 {
+            let mut sender = sender(0..16, 0..0, Some(Window { partitions: 2, rows: 100, bytes: u64::MAX }));
+            sender.start_as(write, number, 4);
+            all.extend(send(&mut sender, 400));
+        }
+        assert!(all.values().eq(&[100; 16]));
+    }
+
+    #[test]
+    fn partitions_that_are_ahead_get_only_the_later_rows_of_a_large_write() {
+        let mut sender = sender(1..5, 0..1, None);
+        assert_eq!(send(&mut sender, 10).len(), 1);
+        assert!(!send(&mut sender, 990).contains_key(&AutoLayout::key(0)));
+        assert_eq!(send(&mut sender, 1000).len(), 5);
     }
 }

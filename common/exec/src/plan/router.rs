@@ -17,7 +17,7 @@ use ancho_core::{
     compute::{refresh, task},
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
-    partition::{PartitionKey, Partitioner, limit::MAX_PARTITIONS},
+    partition::{PartitionKey, PartitionSpec, Partitioner, limit::MAX_PARTITIONS},
     row_ids, text_types,
     trace::TraceContext,
 };
@@ -225,6 +225,20 @@ impl RowRouter {
         Self { trace, ..self }
     }
 
+    /// The same, as one of several senders of its write.
+    pub(super) fn numbered(mut self, sender: usize, senders: usize) -> Self {
+        if let Some(round_robin) = &mut self.round_robin {
+            round_robin.start_as(self.target.write_id, sender, senders);
+        }
+        self
+    }
+
+    /// Sends the next rows to the numbered partitions that the table has gained during the write.
+    #[doc(hidden)]
+    pub fn spread_over(&mut self, spec: &PartitionSpec) {
+        self.round_robin = RoundRobin::of(spec);
+    }
+
     /// The same, which holds back no more rows than this pool has room for.
     #[must_use]
     pub fn charged_to(self, pool: &Arc<dyn MemoryPool>) -> Self {
@@ -254,7 +268,8 @@ impl RowRouter {
         }
         if self.deferred.keys.is_empty() || self.partitioner.is_bucketed() {
             self.route_deferred().await?;
-            return self.hold_rows(parts).await;
+            self.hold_rows(parts).await?;
+            return self.end_files().await;
         }
         self.deferred.bytes += batch.get_array_memory_size();
         self.deferred.batches.push(batch.clone());
@@ -330,6 +345,17 @@ impl RowRouter {
             self.hold(route, Content::Rows, own_texts(&rows, is_split)?).await?;
         }
         self.relieve().await
+    }
+
+    /// Tells the owners of numbered partitions that get no more rows for now, by a batch without content.
+    async fn end_files(&mut self) -> Result<()> {
+        for key in self.round_robin.as_mut().map(RoundRobin::take_filled).unwrap_or_default() {
+            let Some(route) = self.routes.get(&key).cloned() else { continue };
+            self.flush(route.partition, Content::Rows).await?;
+            let end = StageBatch { partition_id: route.partition.0, epoch: route.epoch, ..StageBatch::default() };
+            self.send(&route, end, 0).await?;
+        }
+        Ok(())
     }
 
     /// Takes names of rows to delete, as [`row_ids`] has them. `replaced`: new rows take their place.
@@ -613,7 +639,7 @@ mod tests {
             schema_version: 0,
             form: WriteForm::Rows,
             key_rule: KeyRule::LastArrival,
-            partition_spec: ancho_core::partition::PartitionSpec::new(vec!["k".into()]),
+            partition_spec: PartitionSpec::new(vec!["k".into()]),
             overwrite: false,
             routes: Vec::new(),
         };

@@ -160,11 +160,13 @@ impl PartitionWriteExec {
 
 impl DisplayAs for PartitionWriteExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut Formatter<'_>) -> fmt::Result {
+        // Without the rotation, which lists all partitions.
+        let layout = self.target.partition_spec.auto_layout().map(|layout| layout.spec());
         write!(
             f,
             "PartitionWriteExec: table={}, partition_by=[{}], overwrite={}",
             self.target.table,
-            self.target.partition_spec.expressions.join(", "),
+            layout.as_ref().unwrap_or(&self.target.partition_spec).expressions.join(", "),
             self.target.overwrite
         )
     }
@@ -215,11 +217,14 @@ impl ExecutionPlan for PartitionWriteExec {
         let channels = config.get_extension::<Channels>().map(|c| c.as_ref().clone()).unwrap_or_default();
         let (caller, pool) = (NodeName::of(config), Arc::clone(context.memory_pool()));
         let trace = super::task_span::parent(config);
+        let task = datafusion_distributed::DistributedTaskContext::from_ctx(&context);
+        let streams = self.input.properties().output_partitioning().partition_count();
+        let (sender, senders) = (task.task_index * streams + stream, task.task_count * streams);
         let rows = self.input.execute(stream, context)?;
         let baseline = BaselineMetrics::new(&self.metrics, stream);
         let target = Arc::clone(&self.target);
         let router = RowRouter::try_new(Arc::clone(&target), Arc::clone(&assigner.0), channels)?;
-        let router = router.called_by(caller).charged_to(&pool).traced_in(trace);
+        let router = router.called_by(caller).charged_to(&pool).traced_in(trace).numbered(sender, senders);
         let (checks, keys) = (Arc::clone(&self.checks), KeyList::default());
         let sending = Sending { rows, router, target, checks, keys, baseline, reported: HashMap::new() };
         let reports = futures::stream::try_unfold(Some(sending), |sending: Option<Sending>| async move {

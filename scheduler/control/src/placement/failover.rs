@@ -120,7 +120,9 @@ pub(crate) fn leave_out(command: &mut Command, barred: &BTreeSet<ExecutorId>) {
         Command::CreateTable(new) => &mut new.partitions,
         Command::EnsurePartitions { partitions, .. } | Command::LayOutEmpty { partitions, .. } => partitions,
         Command::Relayout(change) => match change.as_mut() {
-            RelayoutChange::Begin { partitions, .. } | RelayoutChange::AddPartitions { partitions, .. } => partitions,
+            RelayoutChange::Begin { partitions, .. }
+            | RelayoutChange::AddPartitions { partitions, .. }
+            | RelayoutChange::Grow { partitions, .. } => partitions,
             _ => return,
         },
         Command::Named { command, .. } | Command::InRefresh { command, .. } | Command::Owned { command, .. } => {

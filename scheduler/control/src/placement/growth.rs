@@ -10,7 +10,7 @@ use ancho_core::{
 
 use crate::state::{ClusterState, Table};
 
-const MIN_PARTITIONS: u32 = 16;
+pub(super) const MIN_PARTITIONS: u32 = 16;
 const MAX_PARTITIONS: u32 = 4096;
 /// On more executors, [`MIN_PARTITIONS`] are few for each anyway.
 const FEW_EXECUTORS: u64 = 4;
@@ -57,12 +57,16 @@ impl GrowthPolicy {
     /// The partitions for the first rows of a table that [`is_fresh`], if they need several. 0 bytes are an unknown size.
     #[must_use]
     pub fn for_load(self, state: &ClusterState, table: &Table, size: Size) -> Option<u32> {
-        let executors = executors(state);
-        // Each partition is an open file with its buffers, which only a long load pays for.
-        let is_short = (1..self.max_partition_bytes() / 2).contains(&size.bytes);
-        let needs_few = is_short && table.primary_key.is_empty() && executors <= FEW_EXECUTORS;
-        let count = if needs_few { executors.max(2) as u32 } else { self.count(size, executors) };
-        self.is_large(table, size).then_some(count)
+        // Senders fill a few partitions at a time from cluster version 4 on. Before, the table has only those.
+        let few = self.open_files(state, table, size.bytes).filter(|_| state.cluster_version() < ClusterVersion::V4);
+        self.is_large(table, size).then(|| few.unwrap_or_else(|| self.count(size, executors(state))))
+    }
+
+    /// The few partitions that a load of so many bytes should write at a time, if not all. Each is an open file with its
+    /// buffers, which only a long load pays for.
+    pub(super) fn open_files(self, state: &ClusterState, table: &Table, bytes: u64) -> Option<u32> {
+        let (executors, is_short) = (executors(state), (1..self.max_partition_bytes() / 2).contains(&bytes));
+        (is_short && table.primary_key.is_empty() && executors <= FEW_EXECUTORS).then_some(executors.max(2) as u32)
     }
 
     /// The same for a stream that begins with `head`. It is taken to fill as many partitions as the executors need.
@@ -80,7 +84,10 @@ impl GrowthPolicy {
             None if size.rows <= self.min_partition_rows() => return None,
             None => self.is_large(table, size).then(|| self.count(size, executors(state)))?,
             // An emptied table is usually filled again.
-            Some(_) if (1..self.rows / 64).contains(&size.rows) && size.bytes < self.bytes / 64 => 1,
+            Some(_) if (1..self.rows / 64).contains(&size.rows) && size.bytes < self.bytes / 64 => {
+                // The load for which a small table has grown may still be under way.
+                table.partitions.values().any(|p| p.version > 0 && !p.key.0.is_empty()).then_some(1)?
+            }
             Some(layout) => {
                 let count = self.count(size, executors(state));
                 let is_skewed = size.rows > self.min_partition_rows() && is_skewed(table, &layout);
@@ -88,16 +95,16 @@ impl GrowthPolicy {
                 ((count > layout.count && !suffices) || is_skewed).then_some(count.max(layout.count))?
             }
         };
-        (is_automatic(state, table) && may_be_copied(table)).then_some(count)
+        let needs_copy = count == 1 || !self.grows_in_place(state, table);
+        (needs_copy && is_automatic(state, table) && table.load.is_none() && may_change(table)).then_some(count)
     }
 
-    fn is_large(self, table: &Table, size: Size) -> bool {
+    pub(super) fn is_large(self, table: &Table, size: Size) -> bool {
         // A `UNIQUE` constraint makes each write search all partitions.
-        let has_unique = || table.constraints().is_ok_and(|constraints| constraints.unique().next().is_some());
-        self.is_exceeded(size) && (size.bytes > self.max_partition_bytes() || !has_unique())
+        self.is_exceeded(size) && (size.bytes > self.max_partition_bytes() || !has_unique(table))
     }
 
-    fn count(self, size: Size, executors: u64) -> u32 {
+    pub(super) fn count(self, size: Size, executors: u64) -> u32 {
         let mut count = MIN_PARTITIONS;
         while count < MAX_PARTITIONS
             && size.rows / u64::from(count * FACTOR) >= self.min_partition_rows()
@@ -108,7 +115,7 @@ impl GrowthPolicy {
         count
     }
 
-    fn min_partition_rows(self) -> u64 {
+    pub(super) fn min_partition_rows(self) -> u64 {
         self.rows / u64::from(MIN_PARTITIONS)
     }
 
@@ -117,12 +124,18 @@ impl GrowthPolicy {
     }
 }
 
-fn executors(state: &ClusterState) -> u64 {
+/// Whether a table has a `UNIQUE` constraint.
+#[must_use]
+pub fn has_unique(table: &Table) -> bool {
+    table.constraints().is_ok_and(|constraints| constraints.unique().next().is_some())
+}
+
+pub(super) fn executors(state: &ClusterState) -> u64 {
     state.executors.values().filter(|executor| executor.may_take()).count() as u64
 }
 
 /// Whether the cluster chooses the table's layout.
-fn is_automatic(state: &ClusterState, table: &Table) -> bool {
+pub(super) fn is_automatic(state: &ClusterState, table: &Table) -> bool {
     state.cluster_version() >= ClusterVersion::V3
         && table.partition_spec.declared().is_empty()
         && (table.primary_key.is_empty() || hashable_key(table).next().is_some())
@@ -141,9 +154,9 @@ pub fn is_fresh(state: &ClusterState, table: &Table) -> bool {
         && is_automatic(state, table)
 }
 
-/// A copy would read all cold files back.
-fn may_be_copied(table: &Table) -> bool {
-    table.load.is_none() && !table.name.is_temporary() && !table.params.keys().any(|name| is_location(name))
+/// Whether a table with rows may get another layout. A copy would read all cold files back.
+pub(super) fn may_change(table: &Table) -> bool {
+    !table.name.is_temporary() && !table.params.keys().any(|name| is_location(name))
 }
 
 /// Whether another part of the key would spread the rows much better.

@@ -18,6 +18,8 @@ pub mod failover;
 pub mod groups;
 #[doc(hidden)]
 pub mod growth;
+#[doc(hidden)]
+pub mod keyless;
 mod load;
 pub mod moves;
 #[doc(hidden)]
@@ -232,6 +234,11 @@ fn stamp_relayout(state: &ClusterState, change: &mut RelayoutChange) {
         RelayoutChange::AddPartitions { table, schema_version, partitions } => {
             if let Some(known) = state.tables.get(table).filter(|known| known.schema_version == *schema_version) {
                 stamp_partitions(state, Some(known.id), &known.partition_spec, known.replicas(), partitions);
+            }
+        }
+        RelayoutChange::Grow { table, spec, partitions, .. } => {
+            if let Some(known) = state.tables.get(table) {
+                stamp_partitions(state, Some(known.id), spec, known.replicas(), partitions);
             }
         }
         _ => {}

@@ -109,7 +109,10 @@ impl Need {
             // A load whose commit had an unknown outcome is acknowledged if it cannot be taken back.
             Command::AbandonLoad { table, .. } => Self::IfKept(*table),
             Command::Relayout(change)
-                if matches!(**change, RelayoutChange::Advance { step: RelayoutStep::Swap { .. }, .. }) =>
+                if matches!(
+                    **change,
+                    RelayoutChange::Advance { step: RelayoutStep::Swap { .. }, .. } | RelayoutChange::Grow { .. }
+                ) =>
             {
                 Self::BestEffort
             }

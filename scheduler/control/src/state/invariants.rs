@@ -75,7 +75,7 @@ fn check_table(state: &ClusterState, table: &Table, found: &mut Vec<String>) {
         if *id != partition.id {
             found.push(format!("ST-8: {place} has id {} and is filed under {id}", partition.id));
         }
-        if !keys.insert(&partition.key) || partition.key.0.len() != table.partition_spec.expressions.len() {
+        if !keys.insert(&partition.key) || !table.partition_spec.allows(&partition.key) {
             found.push(format!("ST-2: the key of {place} occurs twice or has a wrong number of values"));
         }
         let owners: BTreeSet<_> = partition.owners.iter().collect();

@@ -1,15 +1,17 @@
-//! Whether a numbered partition can go back to a stored version while the others stay.
+//! How a table gains numbered partitions, and whether one can go back to a stored version while the others stay.
 //!
-//! A row of a keyless table can be in any partition. So one that has left a partition may be in another now.
-use std::collections::BTreeMap;
+//! A row of a keyless table can be in any partition. So none has to move when partitions are added, but one that has left
+//! a partition may be in another now.
+use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_core::{
+    error::{Error, Result},
     ids::{PartitionId, TableId},
-    partition::PartitionKey,
+    partition::{PartitionKey, PartitionSpec},
 };
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterState, Partition, StagedPart, Table};
+use super::{ClusterState, NewPartition, Partition, StagedPart, Table};
 
 /// The last versions of a partition that added and removed rows, or 0. An update does both.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,7 +20,45 @@ pub(crate) struct LastChanges {
     removed: u64,
 }
 
+impl Table {
+    /// Whether `spec` only adds numbered partitions to those that the table has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_grow_to(&self, spec: &PartitionSpec) -> bool {
+        let count = |spec: &PartitionSpec| spec.auto_layout().map_or(1, |layout| layout.count);
+        self.takes_rows_anywhere() && spec.is_numbered() && count(spec) >= count(&self.partition_spec)
+    }
+
+    /// Whether no value of a row decides its partition.
+    pub(crate) fn takes_rows_anywhere(&self) -> bool {
+        self.primary_key.is_empty() && (self.partition_spec.expressions.is_empty() || self.partition_spec.is_numbered())
+    }
+}
+
 impl ClusterState {
+    pub(super) fn grow(
+        &mut self,
+        id: TableId,
+        schema_version: u64,
+        spec: PartitionSpec,
+        partitions: Vec<NewPartition>,
+    ) -> Result<()> {
+        let table = self.existing_table(id)?;
+        if !partitions.iter().all(|partition| spec.allows(&partition.key)) {
+            return Err(Error::invalid(format!("table {}: a new partition does not have one number", table.name)));
+        }
+        if table.schema_version != schema_version
+            || !table.can_grow_to(&spec)
+            || self.relayout(id).is_some_and(|job| job.is_active())
+        {
+            return Ok(());
+        }
+        if let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) {
+            table.partition_spec = spec;
+        }
+        self.ensure_partitions(id, partitions).map(drop)
+    }
+
     /// Notes a part that is about to be committed. Numbered partitions need cluster version 3, which gates the entry.
     pub(super) fn note_changes(&mut self, table: TableId, part: &StagedPart, overwrite: bool) {
         let table = self.tables.get(&table).filter(|table| table.partition_spec.is_numbered());
@@ -67,7 +107,7 @@ impl ClusterState {
 
 #[cfg(test)]
 mod tests {
-    use ancho_core::{ids::WriteId, partition::PartitionSpec, release::ClusterVersion};
+    use ancho_core::{ids::WriteId, release::ClusterVersion};
 
     use super::*;
     use crate::state::{

@@ -127,7 +127,7 @@ impl NewTable {
         }
         let mut keys = BTreeSet::new();
         for partition in &self.partitions {
-            check_key(&self.name, &self.partition_spec.expressions, &partition.key)?;
+            check_key(&self.name, &self.partition_spec, &partition.key)?;
             if !keys.insert(&partition.key) {
                 return invalid(format!("partition {} is given twice", partition.key));
             }
@@ -158,14 +158,14 @@ pub(super) fn check_name(name: &TableName) -> Result<(), Error> {
     Ok(())
 }
 
-fn check_key(table: &TableName, expressions: &[String], key: &PartitionKey) -> Result<(), Error> {
-    if key.0.len() == expressions.len() {
+fn check_key(table: &TableName, spec: &PartitionSpec, key: &PartitionKey) -> Result<(), Error> {
+    if spec.allows(key) {
         return Ok(());
     }
     Err(Error::invalid(format!(
         "table {table}: the key of partition {key} has {} values, the table has {} partition expressions",
         key.0.len(),
-        expressions.len()
+        spec.expressions.len()
     )))
 }
 
@@ -345,7 +345,7 @@ impl ClusterState {
     pub(super) fn ensure_partitions(&mut self, id: TableId, wanted: Vec<NewPartition>) -> Applied {
         let mut table = Arc::clone(self.existing_table(id)?);
         for partition in &wanted {
-            check_key(&table.name, &table.partition_spec.expressions, &partition.key)?;
+            check_key(&table.name, &table.partition_spec, &partition.key)?;
         }
         let mut order = Vec::with_capacity(wanted.len());
         for partition in wanted {
@@ -378,7 +378,7 @@ impl ClusterState {
     ) -> Applied {
         let table = Arc::clone(self.existing_table(id)?);
         for partition in &partitions {
-            check_key(&table.name, &spec.expressions, &partition.key)?;
+            check_key(&table.name, &spec, &partition.key)?;
         }
         if table.schema_version != schema_version
             || table.partitions.values().any(|partition| partition.version > 0)

@@ -136,7 +136,9 @@ impl ClusterState {
         let former = self.layout_at(old, Point::Version(old.version)).ok()?;
         let holder = self.tables.get(&former.map_or(old.id, |(former, _)| former.id));
         // An empty table may have got other partitions without a relayout.
-        holder.filter(|now| old.version > 0 || now.partition_spec == old.partition_spec)
+        holder.filter(|now| {
+            old.version > 0 || now.partition_spec == old.partition_spec || now.schema_version == old.schema_version
+        })
     }
 
     /// The tables as an older state shows them, in the hands of those who hold them now: what a transaction reads.

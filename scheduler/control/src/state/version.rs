@@ -101,6 +101,9 @@ impl Command {
             }
             Self::AlterConstraints(_) => ClusterVersion::V2,
             Self::AbortWrites { .. } | Self::SetResultsCache { .. } => ClusterVersion::V3,
+            Self::Relayout(change) if matches!(**change, super::relayout::RelayoutChange::Grow { .. }) => {
+                ClusterVersion::V4
+            }
             Self::Relayout(_) | Self::Backups(_) | Self::SourceCatalog(_) => ClusterVersion::V3,
             Self::RenameTable { to, .. } => to.since(),
             Self::ChangeObjects(change) => change.subject().since().max(ClusterVersion::V2),

@@ -37,6 +37,8 @@ struct Definition {
     name: TableName,
     schema_version: u64,
     schema: SchemaRef,
+    /// A table gains numbered partitions at the same `schema_version`.
+    partition_spec: ancho_common::partition::PartitionSpec,
     primary_key: Vec<String>,
     params: BTreeMap<String, String>,
     dataset: Option<String>,
@@ -107,6 +109,7 @@ impl Definition {
             name: table.name.clone(),
             schema_version: table.schema_version,
             schema: Arc::clone(&table.schema.0),
+            partition_spec: table.partition_spec.clone(),
             primary_key: table.primary_key.clone(),
             params: table.params.clone(),
             dataset: table.dataset.as_ref().map(|dataset| dataset.definition.clone()),
@@ -119,6 +122,7 @@ impl Definition {
             table.name == self.name
                 && table.schema_version == self.schema_version
                 && table.schema.0 == self.schema
+                && table.partition_spec == self.partition_spec
                 && table.primary_key == self.primary_key
                 && table.params == self.params
                 && table.dataset.as_ref().map(|dataset| &dataset.definition) == self.dataset.as_ref()

@@ -1,5 +1,5 @@
 //! Gives an empty table its automatic layout before a large first write, so that the rows are written only once.
-mod size;
+pub(super) mod size;
 
 use std::{sync::Arc, time::Duration};
 

@@ -9,7 +9,7 @@ use datafusion::{
 };
 
 /// Filters, joins and aggregates count as empty: a wrong estimate would spread a small table.
-pub(super) fn of_plan(plan: &LogicalPlan) -> Size {
+pub(in crate::write) fn of_plan(plan: &LogicalPlan) -> Size {
     let (mut total, mut pending) = (Size::default(), vec![(plan, u64::MAX)]);
     while let Some((node, limit)) = pending.pop() {
         let limited = |fetch: Option<usize>| fetch.map_or(limit, |fetch| limit.min(fetch as u64));

@@ -30,7 +30,7 @@ use crate::write::{
     protect::check_followers,
     send::{Delivery, Sent, add_report},
     staged::Staged,
-    target::{routes, target_with},
+    target::{routed_target, routes},
 };
 
 /// Rows that are routed at once.
@@ -196,6 +196,6 @@ impl ChangeWrite<'_> {
 fn new_target(state: &ClusterState, table: &Table, form: WriteForm) -> Result<Arc<WriteTarget>> {
     let routes = routes(state, table)?;
     check_followers(state, table)?;
-    let target = target_with(table, WriteKind::Change(form), routes);
+    let target = routed_target(state, table, WriteKind::Change(form), routes);
     Ok(Arc::new(WriteTarget { key_rule: KeyRule::LastArrival, ..target }))
 }

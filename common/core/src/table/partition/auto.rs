@@ -1,12 +1,14 @@
 //! Automatic layouts: how a table without `PARTITION BY` is partitioned once it is large.
 //!
 //! A layout is stored as the only expression of the table's spec. Reading it takes no SQL engine, so `apply` may do it.
+use serde::{Deserialize, Serialize};
+
 use super::{PartitionKey, PartitionSpec, hash::MAX_BUCKETS};
 
 const HASH: &str = "auto_bucket";
 const RUNS: &str = "auto_number";
 
-/// Partitions with the keys 0 to `count - 1`.
+/// Partitions with the keys 0 to `count - 1`. In a table that grew from one partition, its empty key stands for 0.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AutoLayout {
     pub count: u32,
@@ -20,6 +22,41 @@ pub enum SpreadBy {
     Hash(Vec<String>),
     /// None of its values: a sender fills the partitions in turn, with runs of at least so many rows.
     Runs(u32),
+}
+
+/// How the senders of one write fill numbered partitions.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rotation {
+    /// The partitions that take rows, in turn. Never empty.
+    pub keys: Vec<PartitionKey>,
+    /// Those that are ahead of the others. They join once a sender has sent `join_after` rows.
+    pub later: Vec<PartitionKey>,
+    pub join_after: u64,
+    pub window: Option<Window>,
+}
+
+/// A sender begins with so many partitions at a time, and goes on to the next when each has so many rows or bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Window {
+    pub partitions: usize,
+    pub rows: u64,
+    pub bytes: u64,
+}
+
+impl Rotation {
+    /// The spec for the target of a write to numbered partitions. It is never stored.
+    #[must_use]
+    pub fn spec(&self, count: u32, run_rows: u32) -> PartitionSpec {
+        let json = serde_json::to_string(self).unwrap_or_default();
+        PartitionSpec::new(vec![format!("{RUNS}({count}, {run_rows}, {json})")])
+    }
+
+    /// That of a write's spec, if it has one.
+    #[must_use]
+    pub fn of(spec: &PartitionSpec) -> Option<Self> {
+        let arguments = spec.expressions.first()?.strip_prefix(RUNS)?.strip_suffix(')')?;
+        serde_json::from_str::<Self>(arguments.splitn(3, ", ").nth(2)?).ok().filter(|found| !found.keys.is_empty())
+    }
 }
 
 impl AutoLayout {
@@ -53,7 +90,7 @@ impl AutoLayout {
         let (name, arguments) = text.strip_suffix(')')?.split_once('(')?;
         let (count, rest) = arguments.split_once(", ")?;
         let by = match name {
-            RUNS => SpreadBy::Runs(rest.parse().ok().filter(|rows| *rows > 0)?),
+            RUNS => SpreadBy::Runs(rest.split(", ").next()?.parse().ok().filter(|rows| *rows > 0)?),
             HASH if rest.starts_with('"') => SpreadBy::Hash(serde_json::from_str(&format!("[{rest}]")).ok()?),
             _ => return None,
         };
@@ -75,6 +112,13 @@ impl PartitionSpec {
     #[must_use]
     pub fn is_numbered(&self) -> bool {
         matches!(self.auto_layout(), Some(AutoLayout { by: SpreadBy::Runs(_), .. }))
+    }
+
+    /// Whether a partition can have this key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allows(&self, key: &PartitionKey) -> bool {
+        key.0.len() == self.expressions.len() || (key.0.is_empty() && self.is_numbered())
     }
 
     /// The expressions that the user wrote: none for an automatic layout.
@@ -120,6 +164,17 @@ mod tests {
         for text in ["bucket(16, k)", "auto_number(0, 1)", "auto_number(4, 0)", "auto_bucket(4, )"] {
             assert_eq!(PartitionSpec::new(vec![text.into()]).declared(), [text]);
         }
+    }
+
+    #[test]
+    fn the_spec_of_a_write_carries_its_rotation() {
+        let layout = AutoLayout { count: 16, by: SpreadBy::Runs(64) };
+        let window = Some(Window { partitions: 2, rows: 3, bytes: 4 });
+        let rotation = Rotation { keys: layout.keys(), later: vec![PartitionKey::default()], join_after: 7, window };
+        let spec = rotation.spec(16, 64);
+        assert_eq!((Rotation::of(&spec), Rotation::of(&layout.spec())), (Some(rotation), None));
+        assert_eq!(spec.auto_layout(), Some(layout));
+        assert!(spec.allows(&PartitionKey::default()) && !hashed(&["k"]).spec().allows(&PartitionKey::default()));
     }
 
     #[test]

@@ -208,6 +208,9 @@ impl Partitioner {
         if self.expressions.is_empty() {
             return "all rows".into();
         }
+        if key.0.is_empty() && self.spec.is_numbered() {
+            return format!("{}=0", self.expressions[0].sql);
+        }
         let parts: Vec<String> = self
             .expressions
             .iter()

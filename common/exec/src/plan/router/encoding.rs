@@ -79,7 +79,7 @@ pub(crate) fn ipc_stream(batches: &[RecordBatch], between_hosts: bool) -> Result
 }
 
 /// About what a column takes in a message. Its buffers may be slices of a much larger allocation.
-fn encoded_bytes(column: &ArrayRef) -> usize {
+pub(crate) fn encoded_bytes(column: &ArrayRef) -> usize {
     let data = column.to_data();
     let own = match data.child_data() {
         [] => data.buffers().iter().map(|buffer| buffer.len() + 128).sum(),

@@ -112,6 +112,14 @@ pub enum RelayoutChange {
         schema_version: u64,
         partitions: Vec<NewPartition>,
     },
+    /// Adds numbered partitions to a keyless table. Its rows and its `schema_version` stay, so nothing under way is
+    /// outdated. Skipped if the table has changed its layout since, or is about to.
+    Grow {
+        table: TableId,
+        schema_version: u64,
+        spec: PartitionSpec,
+        partitions: Vec<NewPartition>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -271,6 +279,9 @@ impl ClusterState {
             RelayoutChange::AddPartitions { table, schema_version, partitions } => {
                 self.existing_table(table)?.check_routed_at(schema_version)?;
                 return self.ensure_partitions(table, partitions);
+            }
+            RelayoutChange::Grow { table, schema_version, spec, partitions } => {
+                self.grow(table, schema_version, spec, partitions)?;
             }
         }
         Ok(Outcome::Done)

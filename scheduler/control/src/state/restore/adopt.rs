@@ -320,6 +320,9 @@ fn new_key(table: &Table, text: &str) -> Option<PartitionKey> {
 }
 
 fn parse_key(table: &Table, text: &str) -> Option<PartitionKey> {
+    if table.partition_spec.is_numbered() && text == PartitionKey::default().display() {
+        return Some(PartitionKey::default());
+    }
     let parts = table.partition_spec.expressions.len();
     let values: Vec<&str> = match parts {
         0 => Vec::new(),

@@ -92,7 +92,11 @@ pub(super) fn adopt_layouts(
     inventories: &[Inventory],
     trusts_journals: bool,
 ) -> BTreeMap<TableId, usize> {
-    let (mut swapped, unjournaled) = (BTreeMap::new(), unjournaled(state, inventories));
+    let unjournaled = unjournaled(state, inventories);
+    let is_stored = |table: &Table| {
+        trusts_journals && table.durability() == Durability::ObjectStore && !unjournaled.contains(&table.id)
+    };
+    let mut swapped = adopt_growth(state, inventories, &is_stored);
     for (disk, seen) in inventories.iter().filter_map(|disk| Some((disk, disk.seen.as_ref()?))) {
         let last = state.history().fork(&seen.timelines).map_or(TableId(state.next_table), |fork| fork.after_table);
         for (id, json) in disk.definitions.iter().filter(|(id, _)| **id <= last) {
@@ -100,10 +104,9 @@ pub(super) fn adopt_layouts(
             else {
                 continue;
             };
-            let is_stored = trusts_journals && own.durability() == Durability::ObjectStore && !unjournaled.contains(id);
             let held: Vec<_> = disk.replicas.iter().filter(|replica| replica.table == Some(*id)).collect();
             let has_any = |table: &Table| held.iter().any(|replica| table.partitions.contains_key(&replica.partition));
-            if is_stored
+            if is_stored(&own)
                 || found.table.schema_version <= own.schema_version
                 || found.table.partition_spec == own.partition_spec
                 || has_any(&own)
@@ -126,6 +129,35 @@ pub(super) fn adopt_layouts(
         }
     }
     swapped
+}
+
+/// Gives tables the specs with which they gained numbered partitions after the state, so that these are adopted beside
+/// the known ones. Returns how many partitions each should have.
+fn adopt_growth(
+    state: &mut ClusterState,
+    inventories: &[Inventory],
+    is_stored: &dyn Fn(&Table) -> bool,
+) -> BTreeMap<TableId, usize> {
+    let mut grown = BTreeMap::new();
+    for (disk, seen) in inventories.iter().filter_map(|disk| Some((disk, disk.seen.as_ref()?))) {
+        let last = state.history().fork(&seen.timelines).map_or(TableId(state.next_table), |fork| fork.after_table);
+        for (id, json) in disk.definitions.iter().filter(|(id, _)| **id <= last) {
+            let (Ok(found), Some(own)) = (serde_json::from_str::<Definition>(json), state.tables.get_mut(id)) else {
+                continue;
+            };
+            // A swap raises the schema version too, but leaves the table none of its partitions.
+            let mut held = disk.replicas.iter().filter(|replica| replica.table == Some(*id) && replica.version > 0);
+            let is_kept = found.table.schema_version == own.schema_version
+                || (found.table.schema_version > own.schema_version
+                    && held.any(|replica| own.partitions.contains_key(&replica.partition)));
+            let spec = found.table.partition_spec;
+            if is_kept && spec != own.partition_spec && own.can_grow_to(&spec) && !is_stored(own.as_ref()) {
+                Arc::make_mut(own).partition_spec = spec;
+                grown.insert(*id, found.partitions);
+            }
+        }
+    }
+    grown
 }
 
 /// A loss for each of those tables that has fewer partitions than it should.
