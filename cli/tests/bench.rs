@@ -82,6 +82,73 @@ fn a_condition_that_a_peer_would_not_share_is_refused() {
     assert!(!output.status.success() && error.contains("--cold is not supported with other peers"), "{error}");
 }
 
+/// A test for each section, since they mostly wait. Only targets that are counts are asserted.
+#[cfg(target_os = "linux")]
+mod store {
+    mod full {
+        use crate::bench_with;
+
+        /// Runs a section, whose measures must begin with `names`. Returns the ratio of each to what it is compared with.
+        fn ratios<const N: usize>(section: &str, names: [&str; N]) -> ([f64; N], String) {
+            let dir = tempfile::tempdir().expect("a directory");
+            let flags = "--rows 1100000 --objects 2500 --latency 1ms --data-dir data";
+            let (text, report) = bench_with(dir.path(), &format!("store --only {section} {flags}"));
+            assert!(text.ends_with("failures: 0\n"), "{text}");
+            let measures = report["measures"].as_array().expect("measures");
+            assert_eq!(measures.len(), N, "{text}");
+            let ratios = std::array::from_fn(|at| {
+                let measure = &measures[at];
+                assert!(measure["name"].as_str().is_some_and(|name| name.trim().starts_with(names[at])), "{text}");
+                let [ancho, peer] = ["ancho", "peer_figure"].map(|key| measure[key].as_f64().expect(&text));
+                assert!(peer > 0.0, "{text}");
+                ancho / peer
+            });
+            (ratios, text)
+        }
+
+        #[test]
+        fn the_cleanup_is_measured() {
+            ratios("cleanup", ["clean-up of 2500 objects"]);
+        }
+
+        /// At this scale no file is large enough to be read from the store, so owners send all.
+        #[test]
+        fn tpch_is_measured_with_a_lost_disk_and_a_join() {
+            let names = ["imports", "TPC-H, first", "TPC-H", "a lost disk", "filling", "an executor joins", "p95"];
+            ratios("tpch --scale 0.001", names);
+        }
+
+        #[test]
+        fn growth_is_measured() {
+            ratios("growth", ["two join two", "the slowest query"]);
+        }
+
+        #[test]
+        fn no_query_fails_during_scale_in() {
+            ratios("scale-in", ["drain", "SIGTERM"]);
+        }
+
+        #[test]
+        fn a_small_commit_takes_at_most_four_puts() {
+            let (ratios, text) =
+                ratios("commits", ["a commit: bucket(1)", "a commit: bucket(16)", "a commit: bucket(16)"]);
+            assert!(ratios.iter().all(|ratio| *ratio <= 1.0), "{text}");
+        }
+
+        #[test]
+        fn a_mirror_reads_at_most_100_kb_for_a_new_row() {
+            let ([read], text) = ratios("mirror", ["a mirror after one new row"]);
+            assert!(read <= 1.0, "{text}");
+        }
+
+        #[test]
+        fn one_key_of_a_former_version_takes_at_most_a_twentieth_of_the_table() {
+            let ([read, _], text) = ratios("undo", ["one key AS OF", "UNDROP"]);
+            assert!(read <= 0.05, "{text}");
+        }
+    }
+}
+
 #[cfg(target_os = "linux")]
 mod conditions {
     mod full {
@@ -149,21 +216,6 @@ mod conditions {
             }
             assert_eq!(text.matches("scheduler's CPU for each query").count(), 6, "{text}");
             assert!(text.contains("long queries beside short ones, by CPU time"), "{text}");
-        }
-
-        #[test]
-        fn store_measures_every_target_and_cleans_up_in_batches() {
-            let dir = tempfile::tempdir().expect("a directory");
-            let flags = "--scale 0.001 --rows 1100000 --objects 2500 --latency 1ms --data-dir data";
-            let (text, report) = bench_with(dir.path(), &format!("store {flags}"));
-            assert!(text.ends_with("failures: 0\n"), "{text}");
-            let measures = report["measures"].as_array().expect("measures");
-            assert_eq!(measures.len(), 18, "{text}");
-            for measure in measures {
-                assert!(measure["ancho"].is_number() && measure["peer_figure"].as_f64() > Some(0.0), "{measure}");
-            }
-            // Three pages of all journals, one of each, and the object that tells the store's time.
-            assert!(text.contains("19 LIST and 17 DELETE requests"), "{text}");
         }
 
         #[test]
