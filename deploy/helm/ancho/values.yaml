@@ -12,6 +12,7 @@ defaultTableReplicas: 2
 # For both roles, such as AWS_* variables.
 env: []
 envFrom: []
+# By default the namespace's `default`. For executor.scaleIn, the chart lets it read the number of executors.
 serviceAccountName: ""
 
 # A busy node needs up to 30 s to hand over its work, and a scheduler waits 5 s before it begins.
@@ -61,8 +62,29 @@ scheduler:
   tolerations: []
 
 executor:
-  # Drain the executors with the highest ordinals before lowering this.
+  # Not used with autoscaling.
   replicas: 3
+  # A second container drains an executor that is scaled away, and removes it from the cluster.
+  scaleIn:
+    enabled: true
+    # How long a drain may take. It is added to the executors' terminationGracePeriodSeconds.
+    timeoutSeconds: 3600
+    # A Secret with the key `token`: an admin's API key, to use instead of admin's password.
+    tokenSecret: ""
+    resources:
+      requests: {cpu: 100m, memory: 64Mi}
+      limits: {cpu: 100m, memory: 64Mi}
+  # A HorizontalPodAutoscaler.
+  autoscaling:
+    enabled: false
+    # At least the highest `replicas` of any table.
+    minReplicas: 3
+    maxReplicas: 8
+    # The target, as a share of the CPU request. It needs the metrics server.
+    cpuPercent: 70
+    # These replace that target, and the default pace: down after 15 minutes, by one pod in 10 minutes.
+    metrics: []
+    behavior: {}
   args: []
   # The field of the pod that names its zone. Kubernetes copies this label from the node since 1.35.
   # spec.nodeName makes each node a zone, and "" sets none.

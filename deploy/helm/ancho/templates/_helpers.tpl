@@ -26,3 +26,23 @@ app.kubernetes.io/component: {{ last . }}
 http://{{ include "ancho.name" $root }}-scheduler-{{ add1 $i }}.{{ include "ancho.domain" (list $root "scheduler") }}:50052
 {{- end -}}
 {{- end }}
+
+{{/*
+The executors' `replicas`, or nothing if they are left to the autoscaler. Dropping the field from a running release resets it to 1,
+unless Helm applies on the server and another manager owns the field. Until then this repeats the current count.
+*/}}
+{{- define "ancho.executorReplicas" -}}
+{{- if not (.Values.executor.autoscaling).enabled -}}
+{{- .Values.executor.replicas -}}
+{{- else -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-executor" (include "ancho.name" .)) -}}
+{{- $isApplied := false -}}
+{{- $isScaled := false -}}
+{{- range .metadata.managedFields -}}
+{{- $isApplied = or $isApplied (eq .operation "Apply") -}}
+{{- $isScaled = or $isScaled (eq (.subresource | default "") "scale") -}}
+{{- end -}}
+{{- if not (or (dig "metadata" "annotations" "ancho/replicas" "" .) (and $isApplied $isScaled)) }}{{ .spec.replicas }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end }}

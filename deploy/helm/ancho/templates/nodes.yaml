@@ -8,6 +8,9 @@
 {{- $selector := include "ancho.selector" (list $ $role) }}
 {{- $hasPassword := and (eq $mode "require") (eq $role "scheduler") }}
 {{- $domain := include "ancho.domain" (list $ $role) }}
+{{- $scaleIn := ternary (include "ancho.scaleIn" $ | fromJson) dict (eq $role "executor") }}
+{{- $replicas := eq $role "executor" | ternary (include "ancho.executorReplicas" $) (toString $values.replicas) }}
+{{- $grace := int $.Values.terminationGracePeriodSeconds }}
 ---
 apiVersion: v1
 kind: Service
@@ -40,9 +43,14 @@ metadata:
   labels: {{- $selector | nindent 4 }}
   annotations:
     ancho/security-mode: {{ $mode }}
+    {{- if not $replicas }}
+    ancho/replicas: external
+    {{- end }}
 spec:
   serviceName: {{ $name }}
-  replicas: {{ $values.replicas }}
+  {{- with $replicas }}
+  replicas: {{ . }}
+  {{- end }}
   {{- if eq $role "scheduler" }}
   # A pod's ordinal is its number in the Raft group.
   ordinals: {start: 1}
@@ -57,8 +65,12 @@ spec:
   template:
     metadata:
       labels: {{- $selector | nindent 8 }}
+      {{- if $scaleIn }}
+      annotations:
+        kubectl.kubernetes.io/default-container: executor
+      {{- end }}
     spec:
-      terminationGracePeriodSeconds: {{ $.Values.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ add $grace ($scaleIn.timeoutSeconds | default 0) }}
       enableServiceLinks: false
       {{- with $.Values.serviceAccountName }}
       serviceAccountName: {{ . }}
@@ -159,10 +171,17 @@ spec:
             httpGet: {path: /health, port: 9090, scheme: {{ $scheme }}}
             periodSeconds: 5
             failureThreshold: 120
+            {{- if $scaleIn }}
+            # A failed probe stops only this container, so its hook waits in vain.
+            terminationGracePeriodSeconds: {{ max 1 $grace }}
+            {{- end }}
           livenessProbe:
             httpGet: {path: /health, port: 9090, scheme: {{ $scheme }}}
             timeoutSeconds: 5
             failureThreshold: 6
+            {{- if $scaleIn }}
+            terminationGracePeriodSeconds: {{ max 1 $grace }}
+            {{- end }}
           readinessProbe:
             httpGet: {path: {{ eq $role "scheduler" | ternary "/v1/quorum" "/v1/ready" }}, port: 9090, scheme: {{ $scheme }}}
             periodSeconds: 5
@@ -173,6 +192,12 @@ spec:
             preStop:
               exec:
                 command: [sleep, "5"]
+          {{- else if $scaleIn }}
+          # Serves until the container scale-in lets it go.
+          lifecycle:
+            preStop:
+              exec:
+                command: [flock, /run/ancho/lock, "true"]
           {{- end }}
           resources: {{ toJson $values.resources }}
           securityContext:
@@ -188,8 +213,15 @@ spec:
             {{- if $hasPassword }}
             - {name: auth, mountPath: /etc/ancho/auth, readOnly: true}
             {{- end }}
+        {{- if $scaleIn }}
+            - {name: lock, mountPath: /run/ancho/lock}
+        {{- include "ancho.scaleInContainer" $ | nindent 8 }}
+        {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
+        {{- if $scaleIn }}
+        {{- include "ancho.scaleInVolumes" $ | nindent 8 }}
+        {{- end }}
         {{- if ne $mode "insecure" }}
         - name: tls
           secret:

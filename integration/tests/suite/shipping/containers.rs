@@ -18,10 +18,10 @@ use super::{
 };
 
 const COMPOSE: &str = "docker-compose=5.5.1";
-const HELM: &str = "kubernetes-helm=4.2.0";
+pub const HELM: &str = "kubernetes-helm=4.2.0";
 
 /// A tool in `deploy/`, without the user's settings.
-async fn tool(package: &'static str, name: &str) -> anyhow::Result<Command> {
+pub async fn tool(package: &'static str, name: &str) -> anyhow::Result<Command> {
     let dir = tokio::task::spawn_blocking(move || conda::install(package)).await??;
     let mut tool = Command::new(dir.join("bin").join(name));
     tool.env_clear().env("HOME", &dir).env("DOCKER_HOST", format!("unix://{}/none", dir.display()));
@@ -29,15 +29,15 @@ async fn tool(package: &'static str, name: &str) -> anyhow::Result<Command> {
     Ok(tool)
 }
 
-fn text(value: &Value) -> anyhow::Result<&str> {
+pub fn text(value: &Value) -> anyhow::Result<&str> {
     value.as_str().with_context(|| format!("{value} is no string"))
 }
 
-fn words(value: &Value) -> anyhow::Result<Vec<String>> {
+pub fn words(value: &Value) -> anyhow::Result<Vec<String>> {
     Ok(serde_json::from_value(value.clone())?)
 }
 
-fn items(value: &Value) -> &[Value] {
+pub fn items(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
@@ -81,7 +81,7 @@ async fn compose_init(deployment: &mut Deployment, mode: &str) -> anyhow::Result
     output(&mut init).await.map(drop)
 }
 
-fn fails_with<T>(result: anyhow::Result<T>, expected: &str) -> anyhow::Result<()> {
+pub fn fails_with<T>(result: anyhow::Result<T>, expected: &str) -> anyhow::Result<()> {
     let error = result.err().with_context(|| format!("no error where {expected:?} was expected"))?.to_string();
     // The first line repeats the command.
     ensure!(error.lines().skip(1).any(|line| line.contains(expected)), "{error}");
@@ -124,55 +124,67 @@ fn compose_keeps_its_secrets_and_secures_an_old_cluster_only_when_told() {
     });
 }
 
-/// The containers of a StatefulSet in the namespace `db`.
+/// The first container of each pod of a StatefulSet.
 fn pods(set: &Value, objects: &[Value], deployment: &Deployment) -> anyhow::Result<Vec<Container>> {
+    let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
+    let count = set["spec"]["replicas"].as_u64().context("replicas")?;
+    (first..first + count).map(|ordinal| container(set, ordinal, 0, objects, deployment)).collect()
+}
+
+/// The container at `index` in a pod of a StatefulSet in the namespace `db`.
+pub fn container(
+    set: &Value,
+    ordinal: u64,
+    index: usize,
+    objects: &[Value],
+    deployment: &Deployment,
+) -> anyhow::Result<Container> {
     let pod = &set["spec"]["template"]["spec"];
-    let container = &pod["containers"][0];
+    let container = &pod["containers"][index];
     let (name, service) = (text(&set["metadata"]["name"])?, text(&set["spec"]["serviceName"])?);
     ensure!(container["env"][0]["name"] == "POD_NAME", "{container}");
-    let mut pods = Vec::new();
-    let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
-    for ordinal in first..first + set["spec"]["replicas"].as_u64().context("replicas")? {
-        let pod_name = format!("{name}-{ordinal}");
-        let mut env = image_env()?;
-        for variable in container["env"].as_array().context("env")? {
-            let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str().unwrap_or_default() {
-                "" => text(&variable["value"])?.to_owned(),
-                "metadata.name" => pod_name.clone(),
-                "metadata.labels['apps.kubernetes.io/pod-index']" => ordinal.to_string(),
-                "metadata.labels['topology.kubernetes.io/zone']" => format!("zone-{ordinal}"),
-                "metadata.annotations['ancho/join']" => String::new(),
-                other => bail!("the test does not know the field {other}"),
-            };
-            env.push((text(&variable["name"])?.to_owned(), value));
-        }
-        let mut mounts = Vec::new();
-        for mount in items(&container["volumeMounts"]) {
-            let volume = format!("{}-{pod_name}", text(&mount["name"])?);
-            if let Some(source) = items(&pod["volumes"]).iter().find(|source| source["name"] == mount["name"]) {
-                project_secret(&source["secret"], objects, &deployment.volume(&volume)?)?;
+    let pod_name = format!("{name}-{ordinal}");
+    let mut env = image_env()?;
+    for variable in container["env"].as_array().context("env")? {
+        let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str().unwrap_or_default() {
+            "" => text(&variable["value"])?.to_owned(),
+            "metadata.name" => pod_name.clone(),
+            "metadata.labels['apps.kubernetes.io/pod-index']" => ordinal.to_string(),
+            "metadata.labels['topology.kubernetes.io/zone']" => format!("zone-{ordinal}"),
+            "metadata.annotations['ancho/join']" => String::new(),
+            other => bail!("the test does not know the field {other}"),
+        };
+        env.push((text(&variable["name"])?.to_owned(), value));
+    }
+    let mut mounts = Vec::new();
+    for mount in items(&container["volumeMounts"]) {
+        let volume = format!("{}-{pod_name}", text(&mount["name"])?);
+        if let Some(source) = items(&pod["volumes"]).iter().find(|source| source["name"] == mount["name"]) {
+            for part in items(&source["projected"]["sources"]).iter().chain([source]) {
+                project(part, objects, &deployment.volume(&volume)?)?;
             }
-            mounts.push((volume, text(&mount["mountPath"])?.to_owned()));
         }
-        let mut probes = Vec::new();
-        for probe in ["startupProbe", "livenessProbe", "readinessProbe"].map(|kind| &container[kind]) {
-            probes.push(match probe.get("httpGet") {
-                Some(get) => {
-                    Probe::Http { port: get["port"].as_u64().context("port")?, path: text(&get["path"])?.to_owned() }
-                }
-                None => Probe::Exec(words(&probe["exec"]["command"])?),
-            });
-        }
-        pods.push(Container {
-            host: format!("{pod_name}.{service}.db.svc"),
-            args: words(&container["args"])?.iter().map(|arg| arg.replace("$(POD_NAME)", &pod_name)).collect(),
-            env,
-            mounts,
-            probes,
-            grace: Duration::from_secs(pod["terminationGracePeriodSeconds"].as_u64().context("grace period")?),
+        mounts.push((volume, text(&mount["mountPath"])?.to_owned()));
+    }
+    let mut probes = Vec::new();
+    for probe in ["startupProbe", "livenessProbe", "readinessProbe"].into_iter().filter_map(|kind| container.get(kind))
+    {
+        probes.push(match probe.get("httpGet") {
+            Some(get) => {
+                Probe::Http { port: get["port"].as_u64().context("port")?, path: text(&get["path"])?.to_owned() }
+            }
+            None => Probe::Exec(words(&probe["exec"]["command"])?),
         });
     }
-    Ok(pods)
+    let args = words(container.get("command").unwrap_or(&container["args"]))?;
+    Ok(Container {
+        host: format!("{pod_name}.{service}.db.svc"),
+        args: args.iter().map(|arg| arg.replace("$(POD_NAME)", &pod_name)).collect(),
+        env,
+        mounts,
+        probes,
+        grace: Duration::from_secs(pod["terminationGracePeriodSeconds"].as_u64().context("grace period")?),
+    })
 }
 
 fn find<'a>(objects: &'a [Value], kind: &str, name: &str) -> anyhow::Result<&'a Value> {
@@ -180,11 +192,16 @@ fn find<'a>(objects: &'a [Value], kind: &str, name: &str) -> anyhow::Result<&'a 
     found.with_context(|| format!("no {kind} {name}"))
 }
 
-/// Writes the files of a Secret's volume.
-fn project_secret(source: &Value, objects: &[Value], dir: &Path) -> anyhow::Result<()> {
-    for item in items(&source["items"]) {
-        let data = &find(objects, "Secret", text(&source["secretName"])?)?["data"];
+/// Writes the files that a volume, or a part of a projected one, takes from a Secret or a ConfigMap.
+fn project(source: &Value, objects: &[Value], dir: &Path) -> anyhow::Result<()> {
+    let (secret, map) = (&source["secret"], &source["configMap"]);
+    for item in items(&secret["items"]) {
+        let data = &find(objects, "Secret", text(secret.get("secretName").unwrap_or(&secret["name"]))?)?["data"];
         fs::write(dir.join(text(&item["path"])?), STANDARD.decode(text(&data[text(&item["key"])?])?)?)?;
+    }
+    for item in items(&map["items"]) {
+        let data = &find(objects, "ConfigMap", text(&map["name"])?)?["data"];
+        fs::write(dir.join(text(&item["path"])?), text(&data[text(&item["key"])?])?)?;
     }
     Ok(())
 }

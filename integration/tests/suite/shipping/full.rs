@@ -1,4 +1,8 @@
-//! The hosted workflow and the dependencies pass their tools' checks.
+//! The hosted workflow and the dependencies pass their tools' checks, and the chart works with a real API server.
+mod control_plane;
+mod kubelet;
+mod scale_in;
+
 use ancho_integration::{conda, run};
 use tokio::process::Command;
 

@@ -14,9 +14,10 @@ use tokio::{net::TcpListener, task::JoinHandle};
 
 /// Each API version and its kinds. Helm refuses to render a kind that the server does not have.
 const KINDS: &[(&str, &[&str])] = &[
-    ("v1", &["Secret", "Service"]),
+    ("v1", &["ConfigMap", "Secret", "Service"]),
     ("apps/v1", &["StatefulSet"]),
     ("policy/v1", &["PodDisruptionBudget"]),
+    ("rbac.authorization.k8s.io/v1", &["Role", "RoleBinding"]),
     ("cert-manager.io/v1", &["Certificate"]),
     ("monitoring.coreos.com/v1", &["ServiceMonitor", "PrometheusRule"]),
 ];

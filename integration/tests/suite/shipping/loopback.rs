@@ -28,7 +28,7 @@ use tokio::{
 
 use super::{logs_memory, output, root};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+pub const PATIENCE: Duration = Duration::from_secs(120);
 /// What a busy node needs to stop, and the pause before SIGTERM in the chart.
 const SHORTEST_GRACE: Duration = Duration::from_secs(35);
 const DATA: &str = "/var/lib/ancho";
@@ -121,7 +121,7 @@ impl Deployment {
     fn localize(&self, node: usize, text: &str) -> anyhow::Result<String> {
         let own = self.address(node);
         let mut text = text.replace("127.0.0.1", &own).replace("0.0.0.0", &own);
-        for dir in [DATA, "/etc/ancho"] {
+        for dir in [DATA, "/etc/ancho", "/run/ancho"] {
             text = text.replace(dir, &self.file(node, dir)?.to_string_lossy());
         }
         for (other, container) in self.containers.iter().enumerate() {
