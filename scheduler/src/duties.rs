@@ -67,7 +67,7 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.leading("missing_journals", parts, |p| backups::complete_journals(p.node, p.channels));
     duties.leading("journal_history", node, history::run);
     duties.leading("emptied_partitions", parts, |p| history::emptied::run(p.node, p.engine.writer().clone()));
-    duties.always("journal_cleanup", node, journals::clean_hourly);
+    duties.always("journal_cleanup", parts, |p| journals::clean_hourly(p.node, p.channels));
     duties.leading(cold_tier::DUTY, parts, |p| cold_tier::run(p.node, p.channels));
 
     duties.always("startup_refresh", parts, |p| refresher::announce(p.node, p.started));

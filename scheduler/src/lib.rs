@@ -26,6 +26,7 @@
 //! * `version_pins` – keeps the versions that long statements read
 //! * `queries`, `admission` – which statements run, and which may
 //! * `cold_tier` – deletes the objects of cold tiers that nobody uses
+//! * `collector` – the sweep that cold tiers, journals and snapshots share
 //! * `scrub` – sources of repairs for the executors, and their findings
 //! * `failover` – suspicions to the leader, and its address to the executors
 //! * `health` – what probes and Prometheus see of the cluster
@@ -43,6 +44,7 @@ pub mod authentication;
 mod authorization;
 mod background;
 mod cold_tier;
+mod collector;
 mod compat;
 mod context;
 mod datasets;

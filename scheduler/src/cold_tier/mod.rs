@@ -1,15 +1,13 @@
-//! Deletes the objects of cold tiers that nobody uses. The leader lists a table's folder, then asks every executor what it
-//! holds, and deletes what is unused in two such sweeps in a row.
+//! Deletes the objects of cold tiers that nobody uses. They have no roots: the leader sweeps a table's folder, and deletes
+//! what no executor holds in two sweeps in a row.
 //!
 //! An executor holds a key from before its upload, and every upload has a new key. So an object that was listed before the
 //! question and is in no answer will never be used again. Snapshots and journals have their own copies.
 //!
 //! * `claims` – no deletes while a restored or copied cluster shares the folder
 //! * `probe` – tries a store before a table gets it
-//! * `unused` – which objects nobody uses; pure
 mod claims;
 pub(crate) mod probe;
-mod unused;
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -17,32 +15,27 @@ use std::{
 };
 
 use ancho_common::{
-    cold_tier::{ColdSettings, ColdUsage, USAGE_CALL},
+    cold_tier::{ColdSettings, parse_key},
     duty::{Wakeups, catch_panic},
     error::Result,
     ids::TableId,
-    node_calls::{self, decode, encode},
     plan::channels::Channels,
-    snapshot::SnapshotStore,
+    release::ClusterVersion,
+    snapshot::{SnapshotStore, store::Listed},
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
-    state::{ClusterState, Command},
+    state::Command,
 };
-use futures::future::try_join_all;
+use futures::{StreamExt, TryStreamExt, future::ready};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use self::{
-    claims::{Claimant, RENEW_EVERY},
-    unused::Answers,
-};
+use self::claims::{Claimant, RENEW_EVERY};
+use crate::collector::{Connected, Roots, Sweep};
 
 pub(crate) const DUTY: &str = "cold_tier_cleanup";
 const TICK: Duration = Duration::from_millis(250);
-
-/// How long an executor may take to answer. Far less than it keeps a partition that it has handed over.
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 const DELETED: &str = "ancho_cold_objects_deleted_total";
 const FAILURES: &str = "ancho_cold_cleanup_failures_total";
@@ -67,29 +60,29 @@ pub(crate) async fn run(node: RaftNode, channels: Channels) {
     metrics::describe_counter!(DELETED, "Unused objects that were deleted from cold tiers");
     metrics::describe_counter!(FAILURES, "Clean-ups of a cold tier that failed");
     let mut wakeups = Wakeups::new(node.watch(), TICK);
+    let cluster = Connected { node, channels };
     let mut tasks: HashMap<TableId, (watch::Sender<ColdSettings>, AbortOnDropHandle<()>)> = HashMap::new();
     loop {
         let tiers: HashMap<TableId, ColdSettings> = wakeups.next().await.cold_tiers().collect();
         tasks.retain(|table, _| tiers.contains_key(table));
         for (table, settings) in tiers {
             let (known, _) = tasks.entry(table).or_insert_with(|| {
-                let sweep = Sweep { node: node.clone(), channels: channels.clone(), table, settings: settings.clone() };
+                let tier = Tier { cluster: cluster.clone(), table, settings: settings.clone() };
                 let (sender, changes) = watch::channel(settings.clone());
-                (sender, AbortOnDropHandle::new(tokio::spawn(sweep.run(changes))))
+                (sender, AbortOnDropHandle::new(tokio::spawn(tier.run(changes))))
             });
             known.send_if_modified(|known| std::mem::replace(known, settings) != *known);
         }
     }
 }
 
-struct Sweep {
-    node: RaftNode,
-    channels: Channels,
+struct Tier {
+    cluster: Connected,
     table: TableId,
     settings: ColdSettings,
 }
 
-impl Sweep {
+impl Tier {
     async fn run(mut self, changes: watch::Receiver<ColdSettings>) {
         let (mut wakeups, mut progress) = (Wakeups::new(changes, TICK), Progress::new());
         loop {
@@ -116,10 +109,10 @@ impl Sweep {
     /// Renews the claim, and sweeps if that is due.
     async fn work(&self, progress: &mut Progress, is_due: bool) -> Result<()> {
         let store = self.settings.location.open()?;
-        progress.claimant.renew(&self.node, &store, self.table).await?;
+        progress.claimant.renew(&self.cluster.node, &store, self.table).await?;
         if is_due {
             let earlier = std::mem::take(&mut progress.unused);
-            if progress.claimant.is_alone(&self.node, &store, self.table).await? {
+            if progress.claimant.is_alone(&self.cluster.node, &store, self.table).await? {
                 progress.unused = Box::pin(self.sweep(&store, &earlier)).await?;
             }
         }
@@ -128,45 +121,34 @@ impl Sweep {
 
     /// `earlier` is what the sweep before found unused. Returns the objects that are unused and still there.
     async fn sweep(&self, store: &SnapshotStore, earlier: &BTreeSet<String>) -> Result<BTreeSet<String>> {
-        let folders = self.node.state().cold_folders(self.table);
-        let mut listed = Vec::new();
+        let state = self.cluster.node.linearizable().await?;
+        let folders = state.cold_folders(self.table);
+        let sweep = Sweep::begin(&self.cluster, store, &folders, ClusterVersion::V1).await?;
+        let (roots, mut unused, mut is_empty) = (Roots::none(u64::MAX), BTreeSet::new(), true);
         for folder in &folders {
-            listed.extend(store.list(folder).await?.into_iter().map(|object| object.key));
+            let is_candidate = |object: &Listed| {
+                // Anything else in the folder is left alone.
+                let is_cold_file = parse_key(folder, &object.key).is_some();
+                let is_held = sweep.holds().is_some_and(|holds| holds.keep(&object.key));
+                is_empty &= !is_cold_file;
+                let is_new = is_cold_file && !is_held && !earlier.contains(&object.key);
+                if is_new {
+                    unused.insert(object.key.clone());
+                }
+                ready(is_cold_file && !is_new)
+            };
+            sweep.collect(store.objects(folder).try_filter(is_candidate).boxed(), &roots).await?;
         }
-        let objects = unused::objects(&folders, &listed);
-        let before = self.node.linearizable().await?;
-        let is_dropped = !before.tables.contains_key(&self.table);
-        if objects.is_empty() && !is_dropped {
-            return Ok(BTreeSet::new());
+        if is_empty && !state.tables.contains_key(&self.table) {
+            if let Some(error) = sweep.holds().and_then(|holds| holds.unanswered.clone()) {
+                return Err(error);
+            }
+            if sweep.holds().is_some_and(|holds| holds.keys.is_empty()) {
+                Box::pin(propose(&self.cluster.node, Command::ForgetColdTier { table: self.table })).await?;
+            }
         }
-        let answers = self.ask_executors(&before, &folders).await?;
-        if objects.is_empty() && answers.usage.keys.is_empty() {
-            Box::pin(propose(&self.node, Command::ForgetColdTier { table: self.table })).await?;
-            return Ok(BTreeSet::new());
-        }
-        let after = self.node.linearizable().await?;
-        let found = unused::among(&objects, &answers, self.table, &before, &after);
-        let due: Vec<String> = found.intersection(earlier).cloned().collect();
-        if !due.is_empty() {
-            Box::pin(self.node.check_before_cleanup()).await?;
-            store.remove_all(&due).await?;
-            metrics::counter!(DELETED).increment(due.len() as u64);
-        }
-        Ok(&found - earlier)
-    }
-
-    /// Fails unless every executor that is up answers: any of them may have a reader.
-    async fn ask_executors(&self, state: &ClusterState, folders: &[String]) -> Result<Answers> {
-        let (request, mut answers, mut calls) = (encode(&folders)?, Answers::default(), Vec::new());
-        for executor in state.live_executors() {
-            answers.executors.insert(executor.id.clone());
-            calls.push(node_calls::call(self.channels.get(&executor.url)?, USAGE_CALL, request.clone(), TIMEOUT));
-        }
-        for body in try_join_all(calls).await? {
-            let usage: ColdUsage = decode(&body)?;
-            answers.usage.keys.extend(usage.keys);
-            answers.usage.unknown.extend(usage.unknown);
-        }
-        Ok(answers)
+        let report = sweep.finish().await?;
+        metrics::counter!(DELETED).increment(report.objects as u64);
+        report.unanswered.map_or(Ok(unused), Err)
     }
 }

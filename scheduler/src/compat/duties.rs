@@ -1,7 +1,7 @@
 //! The released functions that do background work for as long as they are polled.
 use std::sync::Arc;
 
-use ancho_common::{compute::Compute, duty::Supervisor};
+use ancho_common::{compute::Compute, duty::Supervisor, plan::channels::Channels};
 use ancho_control::{raft::RaftNode, sessions::absence::Absence};
 use tokio_util::sync::CancellationToken;
 
@@ -31,7 +31,7 @@ pub async fn automatic(node: RaftNode, publisher: Publisher) {
 pub async fn journals(node: RaftNode) {
     supervise(&node, |duties| {
         duties.leading("journal_history", &node, snapshot::history::run);
-        duties.always("journal_cleanup", &node, snapshot::journals::clean_hourly);
+        duties.always("journal_cleanup", &node, |node| snapshot::journals::clean_hourly(node, Channels::default()));
     })
     .await;
 }

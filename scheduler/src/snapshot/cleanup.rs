@@ -1,6 +1,6 @@
 //! What no snapshot names goes: objects of uploads that came to nothing, and of snapshots that are not listed any more. Only what is
 //! old enough that no upload counts on it and no reader still reads it.
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::HashSet, time::Duration};
 
 use ancho_common::{
     error::Result,
@@ -13,40 +13,61 @@ use ancho_common::{
         store::Listed,
     },
 };
-use ancho_control::state::{ClusterState, Dropped};
+use ancho_control::state::Dropped;
+use futures::{StreamExt, TryStreamExt};
 
-use super::{contents::head_of, inventory::Inventory};
+use super::{contents::head_of, inventory::named_by};
+use crate::collector::{ClusterView, Report, Roots, STORED_FILES, Sweep};
 
-/// Removes what nobody names of a table's folder, and answers how many objects and bytes that were. `now_ms` is the store's clock.
-/// Snapshots older than `grace` whose objects somebody has removed leave the list.
+/// Removes what nobody names or holds of a table's folder. `now_ms` is the store's clock. Snapshots older than `grace` whose
+/// objects somebody has removed leave the list.
 ///
 /// # Errors
 /// The store does not answer, or a listed snapshot cannot be read: then nothing is removed, since what it names is not known.
-pub async fn clean(store: &SnapshotStore, folder: &str, now_ms: u64, grace: Duration) -> Result<(usize, u64)> {
-    // The list first: what is listed and written after it is young.
-    let found = Inventory::of(store, folder).await?;
+pub(super) async fn clean(
+    cluster: &dyn ClusterView,
+    store: &SnapshotStore,
+    folder: &str,
+    now_ms: u64,
+    grace: Duration,
+) -> Result<Report> {
+    sweep(cluster, store, folder, Roots::none(before(now_ms, grace))).await
+}
+
+/// Adds what the head names to `roots`, and removes the rest.
+async fn sweep(cluster: &dyn ClusterView, store: &SnapshotStore, folder: &str, mut roots: Roots) -> Result<Report> {
+    let folders = [folder.to_owned()];
+    let sweep = Sweep::begin(cluster, store, &folders, STORED_FILES).await?;
     let head = Head::decode_complete(&store.read(&names::head(folder)).await?)?;
-    let mut named = BTreeSet::from([names::head(folder)]);
+    roots.named.insert(names::head(folder));
+    for entry in &head.snapshots {
+        roots.named.extend(named_by(store, folder, &entry.set).await?);
+    }
+    let mut missing: HashSet<String> = roots.named.clone();
+    for retired in &head.retired {
+        roots.named.extend(named_by(store, folder, &retired.set).await?);
+    }
+    let note = |object: &Listed| {
+        missing.remove(&object.key);
+    };
+    sweep.collect(store.objects(folder).inspect_ok(note).boxed(), &roots).await?;
+    let report = sweep.finish().await?;
+
     let mut gone = Vec::new();
     for entry in &head.snapshots {
-        let own = found.named_by(store, folder, &entry.set).await?;
-        let (old, pinned) = (entry.published_ms <= before(now_ms, grace), head.pinned == Some(entry.id));
-        if let Some(first) = own.iter().find(|key| (old || pinned) && !found.0.contains_key(*key)) {
+        let pinned = head.pinned == Some(entry.id);
+        if !missing.is_empty()
+            && (pinned || entry.published_ms <= roots.old_ms)
+            && let Some(first) = named_by(store, folder, &entry.set).await?.iter().find(|key| missing.contains(*key))
+        {
             tracing::warn!(table = %head.dataset, snapshot = %entry.id, pinned, first, "objects of a snapshot are gone: it cannot be restored");
             gone.push(entry.id);
         }
-        named.extend(own);
-    }
-    for retired in &head.retired {
-        named.extend(found.named_by(store, folder, &retired.set).await?);
     }
     if !gone.is_empty() {
         change_head(store, folder, head.epoch, &head, |head| Ok(head.forget(&gone).into())).await?;
     }
-    let left = unnamed(&found, &named, now_ms, grace);
-    let keys: Vec<String> = left.iter().map(|object| object.key.clone()).collect();
-    store.remove_all(&keys).await?;
-    Ok((left.len(), left.iter().map(|object| object.bytes).sum()))
+    Ok(report)
 }
 
 /// Removes the snapshots of a table that has been gone for their retention, and answers whether that is done. They stay while
@@ -55,12 +76,12 @@ pub async fn clean(store: &SnapshotStore, folder: &str, now_ms: u64, grace: Dura
 /// # Errors
 /// As [`clean`].
 pub(super) async fn purge(
+    cluster: &dyn ClusterView,
     store: &SnapshotStore,
-    state: &ClusterState,
     (table, dropped): (TableId, &Dropped),
     now_ms: u64,
 ) -> Result<bool> {
-    let folder = &dropped.folder;
+    let (state, folder) = (cluster.state().await?, &dropped.folder);
     if state.tables.values().any(|table| names::dataset_folder(&table.name.to_string()) == *folder) {
         return Ok(false);
     }
@@ -83,40 +104,49 @@ pub(super) async fn purge(
         Ok(goes.into())
     };
     let head = change_head(store, folder, seen.epoch, &Head::new(&seen.dataset, &state.cluster_id), empty).await?;
-    if head.snapshots.is_empty() {
-        let (objects, bytes) = clean(store, folder, now_ms, GRACE).await?;
+    if !head.snapshots.is_empty() {
+        return Ok(false);
+    }
+    // The mark goes last, or the retention would begin again for what is held.
+    let roots = Roots { named: HashSet::from([mark.clone()]), ..Roots::none(before(now_ms, GRACE)) };
+    let Report { objects, bytes, unfinished, .. } = sweep(cluster, store, folder, roots).await?;
+    if unfinished.is_empty() {
+        store.remove(&mark).await?;
         tracing::info!(table = head.dataset, objects, bytes, "removed the snapshots of a table that was dropped");
     }
-    Ok(head.snapshots.is_empty())
-}
-
-/// What is not named and old. Pure.
-fn unnamed<'a>(found: &'a Inventory, named: &BTreeSet<String>, now_ms: u64, grace: Duration) -> Vec<&'a Listed> {
-    found
-        .0
-        .values()
-        .filter(|object| !named.contains(&object.key) && object.modified_ms <= before(now_ms, grace))
-        .collect()
+    Ok(unfinished.is_empty())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
+    use std::{collections::BTreeSet, sync::Arc};
 
     use ancho_common::{
         ids::PartitionId,
         partition::{PartitionKey, PartitionSpec},
+        release::ClusterVersion,
         snapshot::{
             ENGINE, FORMAT, HeadEntry, SetPartition, SnapshotLocation, SnapshotSet, StoredObject,
             policy::SnapshotPolicy,
         },
     };
+    use ancho_control::state::ClusterState;
     use bytes::Bytes;
     use uuid::Uuid;
 
     use super::*;
+    use crate::collector::{
+        Offline,
+        testing::{Faulty, Scripted, cluster_of},
+    };
 
     const FOLDER: &str = "v1/dataset=t";
+
+    /// Returns the objects and bytes that were removed.
+    async fn clean(store: &SnapshotStore, folder: &str, now_ms: u64, grace: Duration) -> Result<(usize, u64)> {
+        let report = super::clean(&Offline(Arc::default()), store, folder, now_ms, grace).await?;
+        Ok((report.objects, report.bytes))
+    }
 
     /// Publishes a snapshot of one partition with these data files.
     async fn publish(store: &SnapshotStore, head: &mut Head, n: u128, files: &[u128]) {
@@ -236,6 +266,7 @@ mod tests {
         let (store, mut head, now) = three().await;
         let mut state = ClusterState::default();
         state.cluster_id = "c".into();
+        let cluster = Offline(Arc::new(state));
         let location = SnapshotLocation::parse("s3://b/below", &Default::default()).unwrap();
         let dropped = Dropped { location, folder: FOLDER.into(), retention: GRACE * 7 };
         let whole = keys(&store).await;
@@ -244,12 +275,69 @@ mod tests {
             head.pinned = head.current.filter(|_| pinned);
             store.write(&names::head(FOLDER), head.encode().unwrap().into()).await.unwrap();
             assert_eq!(
-                purge(&store, &state, (TableId(1), &dropped), now + days * DAY_MS).await.unwrap(),
+                purge(&cluster, &store, (TableId(1), &dropped), now + days * DAY_MS).await.unwrap(),
                 gone,
                 "{days}"
             );
         }
         assert_eq!(keys(&store).await, [names::head(FOLDER)].into());
+    }
+
+    #[tokio::test]
+    async fn the_purge_of_a_dropped_table_may_fail_at_each_request_and_waits_for_a_held_file() {
+        let state = cluster_of(&["a"], ClusterVersion::V4).0;
+        let location = SnapshotLocation::parse("s3://b/below", &Default::default()).unwrap();
+        let dropped = Dropped { location, folder: FOLDER.into(), retention: GRACE };
+        let (held, mark) = (names::file(FOLDER, Uuid::from_u128(11)), format!("{FOLDER}/dropped-1"));
+        let sidecar = names::file_metadata(FOLDER, Uuid::from_u128(11));
+        let (holding, free) = (Scripted::holding(&state, &[&held]), Scripted::holding(&state, &[]));
+        for failing in 0.. {
+            let (faulty, store) = Faulty::open();
+            publish(&store, &mut Head::new("t", "c"), 1, &[11, 12]).await;
+            for key in [&mark, &sidecar, &names::file_metadata(FOLDER, Uuid::from_u128(12))] {
+                store.write(key, "x".into()).await.unwrap();
+            }
+            let later = store.now_ms(FOLDER).await.unwrap() + 3 * DAY_MS;
+            faulty.restart(Some(failing));
+            let outcome = purge(&holding, &store, (TableId(1), &dropped), later).await;
+            let requests = faulty.restart(None);
+            assert_ne!(outcome, Ok(true));
+            assert_eq!(purge(&holding, &store, (TableId(1), &dropped), later).await, Ok(false));
+            let left = [names::head(FOLDER), mark.clone(), held.clone(), sidecar.clone()];
+            assert_eq!(keys(&store).await, left.into(), "{failing} of {requests:?}");
+            assert_eq!(purge(&free, &store, (TableId(1), &dropped), later).await, Ok(true));
+            assert_eq!(keys(&store).await, [names::head(FOLDER)].into());
+            if failing >= requests.len() {
+                assert!(failing > 6, "{requests:?}");
+                break;
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_clean_up_may_fail_at_each_request() {
+        let cluster = Scripted::holding(&cluster_of(&["a"], ClusterVersion::V4).0, &[]);
+        for failing in 0.. {
+            let ((faulty, store), mut head) = (Faulty::open(), Head::new("t", "c"));
+            publish(&store, &mut head, 1, &[11]).await;
+            publish(&store, &mut head, 2, &[12]).await;
+            store.write(&names::file_metadata(FOLDER, Uuid::from_u128(11)), "x".into()).await.unwrap();
+            let needed = keys(&store).await;
+            for name in [names::file, names::file_metadata] {
+                store.write(&name(FOLDER, Uuid::from_u128(99)), "x".into()).await.unwrap();
+            }
+            faulty.restart(Some(failing));
+            let outcome = super::clean(&cluster, &store, FOLDER, u64::MAX, GRACE).await;
+            let requests = faulty.restart(None);
+            assert_eq!(outcome.is_err(), failing < requests.len(), "{failing} of {requests:?}");
+            super::clean(&cluster, &store, FOLDER, u64::MAX, GRACE).await.unwrap();
+            assert_eq!(keys(&store).await, needed, "{failing} of {requests:?}");
+            assert_eq!(head_of(&store, FOLDER).await.unwrap(), Some(head));
+            if outcome.is_ok() {
+                assert_eq!(failing, 6, "{requests:?}");
+                break;
+            }
+        }
     }
 
     #[tokio::test]

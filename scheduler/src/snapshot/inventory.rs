@@ -62,24 +62,6 @@ impl Inventory {
         Ok(Self(store.list(folder).await?.into_iter().map(|object| (object.key.clone(), object)).collect()))
     }
 
-    /// The keys of a snapshot's objects; of one whose set is gone only that one's is known.
-    pub(super) async fn named_by(
-        &self,
-        store: &SnapshotStore,
-        folder: &str,
-        set: &StoredObject,
-    ) -> Result<Vec<String>> {
-        let mut named = vec![set.key.clone()];
-        // It may have been published after the listing.
-        if self.0.contains_key(&set.key) || store.look(&set.key).await?.is_some() {
-            for partition in SnapshotSet::decode_complete(&store.read_checked(set).await?)?.partitions {
-                named.push(partition.manifest.key);
-                named.extend(partition.files.into_iter().map(|id| names::file(folder, id)));
-            }
-        }
-        Ok(named)
-    }
-
     /// The first object of a snapshot that is gone, or its set if that is damaged.
     pub(super) async fn lacks(
         &self,
@@ -87,11 +69,28 @@ impl Inventory {
         folder: &str,
         set: &StoredObject,
     ) -> Result<Option<String>> {
-        Ok(match unless_damaged(self.named_by(store, folder, set).await)? {
+        Ok(match unless_damaged(named_by(store, folder, set).await)? {
             Some(named) => named.into_iter().find(|key| !self.0.contains_key(key)),
             None => Some(set.key.clone()),
         })
     }
+}
+
+/// The keys of a snapshot's objects; of one whose set is gone only that one's is known.
+pub(super) async fn named_by(store: &SnapshotStore, folder: &str, set: &StoredObject) -> Result<Vec<String>> {
+    let mut named = vec![set.key.clone()];
+    let bytes = match store.read_checked(set).await {
+        Ok(bytes) => bytes,
+        Err(error) => {
+            let is_gone = error.kind == ErrorKind::Corrupt && store.look(&set.key).await?.is_none();
+            return if is_gone { Ok(named) } else { Err(error) };
+        }
+    };
+    for partition in SnapshotSet::decode_complete(&bytes)?.partitions {
+        named.push(partition.manifest.key);
+        named.extend(partition.files.into_iter().map(|id| names::file(folder, id)));
+    }
+    Ok(named)
 }
 
 /// The files that a manifest names.
@@ -174,6 +173,7 @@ mod tests {
     use serde_json::json;
 
     use super::{super::cleanup::clean, *};
+    use crate::collector::Offline;
 
     #[test]
     fn a_manifest_of_a_newer_release_is_not_taken_for_corrupt() {
@@ -201,7 +201,8 @@ mod tests {
             store.write(&names::head(folder), newer.to_string().into()).await.unwrap();
             let changed = change_head(&store, folder, 1, &head, |_| Ok(true.into())).await;
             assert_eq!(changed.unwrap_err().kind, ErrorKind::Unsupported);
-            assert_eq!(clean(&store, folder, u64::MAX, GRACE).await.unwrap_err().kind, ErrorKind::Unsupported);
+            let cleaned = clean(&Offline(Default::default()), &store, folder, u64::MAX, GRACE).await;
+            assert_eq!(cleaned.unwrap_err().kind, ErrorKind::Unsupported);
             assert_eq!(store.read(&names::head(folder)).await.unwrap(), newer.to_string());
             assert!(store.look(&file).await.unwrap().is_some());
         }

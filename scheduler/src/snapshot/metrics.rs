@@ -90,9 +90,12 @@ pub(super) fn journals_to_clean(count: usize) {
     gauge!(JOURNAL_BACKLOG).increment(u32::try_from(count).unwrap_or(u32::MAX));
 }
 
-pub(super) fn journal_cleaned(removed_objects: usize) {
+pub(super) fn journal_cleaned() {
     gauge!(JOURNAL_BACKLOG).decrement(1);
-    counter!(JOURNAL_DELETED).increment(removed_objects as u64);
+}
+
+pub(super) fn journal_objects_deleted(count: usize) {
+    counter!(JOURNAL_DELETED).increment(count as u64);
 }
 
 pub(super) fn journal_cleanup_failed() {

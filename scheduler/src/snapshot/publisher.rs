@@ -41,6 +41,7 @@ use uuid::Uuid;
 
 use super::{cleanup::clean, contents::head_of, inventory::sound_parts, lease::Lease, metrics, place::Probed};
 use crate::{
+    collector::{Connected, Report},
     retry::until_served,
     write::{Writer, optimize::optimize, routes},
 };
@@ -225,12 +226,13 @@ impl Publisher {
     }
 
     async fn clean(&self, name: &TableName, store: &SnapshotStore, folder: &str, now_ms: u64) {
-        match clean(store, folder, now_ms, GRACE).await {
-            Ok((0, _)) => {}
-            Ok((objects, bytes)) => {
+        let cluster = Connected { node: self.node.clone(), channels: self.channels.clone() };
+        match Box::pin(clean(&cluster, store, folder, now_ms, GRACE)).await {
+            Ok(Report { objects: 0, unanswered: None, .. }) => {}
+            Ok(Report { objects, bytes, unanswered: None, .. }) => {
                 tracing::info!(table = %name, place = store.place(), objects, bytes, "removed what no snapshot names");
             }
-            Err(error) => {
+            Ok(Report { unanswered: Some(error), .. }) | Err(error) => {
                 tracing::warn!(table = %name, place = store.place(), %error, "what no snapshot names stays for now");
             }
         }

@@ -377,3 +377,35 @@ fn a_purge_frees_the_store_and_leaves_what_is_in_use() {
         cluster.stop().await
     });
 }
+
+/// Executors hold large files, and a follower does so until it has the primary's compaction.
+#[test]
+fn a_purge_removes_large_files_with_their_metadata_once_no_replica_holds_them() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (cluster, client) = with_store(2).await?;
+        let root = cluster.dir().join("store/snapshots/v1");
+        let stored = |extension: &str| -> Result<Vec<String>> {
+            Ok(journal_files(&root)?.into_keys().filter(|key| key.ends_with(extension)).collect())
+        };
+        client.update("CREATE TABLE t (k BIGINT, s TEXT) WITH (replicas = 2, durability = 'object_store')").await?;
+        client.update("INSERT INTO t SELECT value, md5(CAST(value AS TEXT)) FROM range(0, 200000)").await?;
+        let replaced = stored(".meta")?;
+        ensure!(!replaced.is_empty(), "{:?}", journal_files(&root)?);
+
+        script(&client, "DELETE FROM t WHERE k % 2 = 0; OPTIMIZE TABLE t; PURGE HISTORY OF t").await?;
+        let (sidecars, data) = (stored(".meta")?, stored(".vortex")?);
+        for sidecar in &replaced {
+            ensure!(
+                !sidecars.contains(sidecar) && !data.contains(&sidecar.replace(".meta", ".vortex")),
+                "{sidecar} stays"
+            );
+        }
+        ensure!(!sidecars.is_empty(), "{:?}", journal_files(&root)?);
+        assert_eq!(text(&client, "SELECT count(DISTINCT s) FROM t").await?, "100000");
+
+        script(&client, "DROP TABLE t; PURGE DROPPED TABLE t").await?;
+        assert_eq!([stored(".meta")?, stored(".vortex")?].concat(), Vec::<String>::new());
+        cluster.stop().await
+    });
+}

@@ -52,6 +52,7 @@ const SCHEDULER: &[&str] = &[
     "queries",
     "admission",
     "cold_tier",
+    "collector",
     "scrub",
     "filter_counts",
     "reorders",

@@ -28,7 +28,10 @@ pub(in crate::snapshot) struct Segment {
 
 impl Segment {
     pub(super) fn new(folder: &str, runs: &[Arc<Run>]) -> Self {
-        let until = runs.last().map(|run| run.until()).unwrap_or_default();
+        Self::at(folder, runs.last().map(|run| run.until()).unwrap_or_default())
+    }
+
+    pub(in crate::snapshot) fn at(folder: &str, until: Stamp) -> Self {
         Self { until, key: format!("{folder}/history/{:020}_{}.json", until.version, until.at_ms) }
     }
 

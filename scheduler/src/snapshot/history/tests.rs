@@ -15,7 +15,7 @@ use ancho_control::state::{
 use uuid::Uuid;
 
 use super::*;
-use crate::snapshot::journals::{all_manifests, clean, named_files};
+use crate::snapshot::journals::{clean, named_objects};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -77,8 +77,7 @@ async fn the_clean_up_leaves_every_version_of_the_retention_whole() {
         let journal = found.parts[0].journal.as_ref().unwrap();
         assert_eq!((found.stamp.version, found.parts[0].span.rows, found.is_exact), (version, 5 * version, true));
         assert_eq!(journal.checkpoint.version + journal.entries.len() as u64, version);
-        let files = named_files(&store, &folder, journal).await.unwrap();
-        for key in files.iter().chain(all_manifests(journal).into_iter().map(|manifest| &manifest.key)) {
+        for key in &named_objects(&store, &folder, journal).await.unwrap() {
             assert!(dir.path().join(key).exists(), "{key} of version {version}");
         }
     }

@@ -3,9 +3,10 @@
 //!
 //! A journal with a history is cleaned as it would have been when the oldest version that is kept was current.
 //!
-//! * `sweep` – one clean-up of a store; `survey`: what its listing tells; pure
-mod survey;
+//! * `sweep` – one clean-up of a store
 mod sweep;
+#[cfg(test)]
+mod tests;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
@@ -16,6 +17,7 @@ use std::{
 use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
+    plan::channels::Channels,
     snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names},
 };
 use ancho_control::{
@@ -23,13 +25,15 @@ use ancho_control::{
     state::{Checkpoint, ClusterState, Command, Journal, JournalEntry, Table},
 };
 use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 
-use self::sweep::{Tidy, clean_changed};
+use self::sweep::{Round, Swept};
 use super::{
     cleanup::purge,
     inventory::{files_of, unless_damaged},
     metrics,
 };
+use crate::collector::{Connected, Offline};
 
 /// Time between two clean-ups.
 const EVERY: Duration = Duration::from_secs(3600);
@@ -39,9 +43,10 @@ pub(super) const AT_ONCE: usize = 32;
 const LOOKS_AT_ONCE: usize = 4;
 
 /// Runs on every scheduler, so that terms shorter than an hour do not prevent clean-ups. Only the leader removes anything.
-pub(crate) async fn clean_hourly(node: RaftNode) {
+pub(crate) async fn clean_hourly(node: RaftNode, channels: Channels) {
+    let cluster = Connected { node: node.clone(), channels };
     // A location stays known after the last table that named it is gone.
-    let mut locations: Vec<(SnapshotLocation, Tidy)> = Vec::new();
+    let mut locations: Vec<(SnapshotLocation, Swept)> = Vec::new();
     loop {
         tokio::time::sleep(EVERY).await;
         let state = node.state();
@@ -50,7 +55,7 @@ pub(crate) async fn clean_hourly(node: RaftNode) {
             .filter_map(|table| ancho_control::state::locations::location_of(&state, table).ok());
         for location in own.chain(state.snapshots.location.clone()).collect::<Vec<_>>() {
             if !locations.iter().any(|(known, _)| *known == location) {
-                locations.push((location, Tidy::default()));
+                locations.push((location, Swept::default()));
             }
         }
         metrics::journal_cleanup_begins();
@@ -67,7 +72,7 @@ pub(crate) async fn clean_hourly(node: RaftNode) {
             let purged = async {
                 let store = dropped.location.open()?;
                 let now_ms = store.now_ms(&dropped.folder).await?;
-                if purge(&store, &*node.linearizable().await?, (*table, dropped), now_ms).await? {
+                if Box::pin(purge(&cluster, &store, (*table, dropped), now_ms)).await? {
                     propose(&node, Command::ForgetDropped { table: *table }).await?;
                 }
                 Result::<()>::Ok(())
@@ -76,12 +81,12 @@ pub(crate) async fn clean_hourly(node: RaftNode) {
                 tracing::warn!(folder = dropped.folder, %error, "the snapshots of a dropped table stay for now");
             }
         }
-        for (location, tidy) in &mut locations {
+        for (location, swept) in &mut locations {
             let cleaned = async {
-                let state = node.linearizable().await?;
-                // An older catalog would name objects that this state does not.
-                node.save_catalog().await?;
-                clean_changed(&location.open()?, &state, GRACE, tidy).await
+                let mut stores = Stores::default();
+                let store = stores.open(location)?;
+                let round = Round { cluster: &cluster, store: &store, stores: Mutex::new(stores), grace: GRACE };
+                Box::pin(round.run(swept)).await
             };
             match cleaned.await {
                 Ok(objects) => tracing::debug!(%location, objects, "removed what no journal names"),
@@ -99,8 +104,11 @@ pub(crate) async fn clean_hourly(node: RaftNode) {
 ///
 /// # Errors
 /// A store does not answer, or a manifest cannot be read: then nothing of that journal is removed. The others are cleaned.
+/// From cluster version 4 on, data files stay while an executor is up, since it cannot be asked from here.
 pub async fn clean(store: &SnapshotStore, state: &ClusterState, grace: Duration) -> Result<usize> {
-    clean_changed(store, state, grace, &mut Tidy::default()).await
+    let cluster = Offline(Arc::new(state.clone()));
+    let round = Round { cluster: &cluster, store, stores: Mutex::default(), grace };
+    round.run(&mut Swept::default()).await
 }
 
 /// All that have journals: live tables, their backups, and dropped ones.
@@ -108,8 +116,8 @@ fn known_tables(state: &ClusterState) -> Vec<&Arc<Table>> {
     state.tables.values().chain(state.backups()).chain(state.dropped_tables().map(|dropped| &dropped.table)).collect()
 }
 
-/// The keys of the files that a journal names.
-pub(super) async fn named_files(store: &SnapshotStore, folder: &str, journal: &Journal) -> Result<HashSet<String>> {
+/// The keys of a journal's manifests, and of the files that they name.
+pub(super) async fn named_objects(store: &SnapshotStore, folder: &str, journal: &Journal) -> Result<HashSet<String>> {
     let needed = manifests(&journal.checkpoint, &journal.entries).len();
     let mut named = HashSet::new();
     for (position, manifest) in all_manifests(journal).into_iter().enumerate() {
@@ -117,6 +125,7 @@ pub(super) async fn named_files(store: &SnapshotStore, folder: &str, journal: &J
         // What is only there to fall back on may be what was found damaged.
         let files = if position < needed { files? } else { unless_damaged(files)?.unwrap_or_default() };
         named.extend(files.iter().map(|file| names::file(folder, file.id)));
+        named.insert(manifest.key.clone());
     }
     Ok(named)
 }
@@ -197,111 +206,4 @@ fn manifests<'a>(checkpoint: &'a Checkpoint, entries: &'a [JournalEntry]) -> Vec
         JournalEntry::Alter(..) => None,
     });
     writes.chain([&checkpoint.manifest]).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use ancho_common::{
-        ids::WriteId,
-        snapshot::{SnapshotLocation, StoredObject, names},
-    };
-    use ancho_control::state::{
-        ClusterState, Command, NewTable,
-        testing::{Cluster, new_table, write},
-    };
-
-    #[tokio::test]
-    async fn a_journal_has_no_gap_and_the_store_keeps_what_it_names() {
-        let dir = tempfile::tempdir().unwrap();
-        let location = SnapshotLocation::parse(&format!("file://{}", dir.path().display()), &BTreeMap::new()).unwrap();
-        let mut cluster = Cluster::with_executors(&["a"]);
-        cluster.ok(Command::InitCluster { cluster_id: "one".into() });
-        cluster.ok(Command::SetSnapshotLocation { location: location.clone() });
-        let params = BTreeMap::from([("durability".to_owned(), "local".to_owned())]);
-        let table = cluster.create(NewTable { params, ..new_table("t", 1, &["a"]) });
-        cluster.load_all();
-        cluster.ok(write(table, WriteId::new(), vec![cluster.replicated(table, 0)]));
-        let params = BTreeMap::from([("durability".to_owned(), "object_store".to_owned())]);
-        cluster.ok(Command::SetParams { table, schema_version: 0, params, definition: None });
-
-        let (store, folder) =
-            (location.open().unwrap(), names::journal(&cluster.0.cluster_id, cluster.partition(table, 0).id));
-        let mut manifests = Vec::new();
-        for file in [(); 3].map(|()| uuid::Uuid::new_v4()) {
-            let json = format!(r#"{{"files": [{{"id": "{file}", "bytes": 4, "sha256": ""}}]}}"#);
-            manifests.push(StoredObject::of(names::checkpoint(&folder, file), json.as_bytes()));
-            store.write(&names::checkpoint(&folder, file), json.into()).await.unwrap();
-            store.write(&names::file(&folder, file), "rows".into()).await.unwrap();
-        }
-        cluster.refused(write(table, WriteId::new(), vec![cluster.replicated(table, 0)]));
-        cluster.refused(cluster.journaled(table, &location, 0, &manifests[0]));
-        // The last write was slow, and comes with a checkpoint that is superseded.
-        for (version, manifest) in [1, 2, 1].into_iter().zip(&manifests) {
-            cluster.ok(cluster.journaled(table, &location, version, manifest));
-        }
-        let journal = cluster.partition(table, 0).journal.clone().unwrap();
-        assert_eq!((journal.checkpoint.version, journal.entries.len()), (2, 2));
-
-        let clean_of = async |state: &ClusterState, seconds| {
-            super::clean(&store, state, std::time::Duration::from_secs(seconds)).await.unwrap()
-        };
-        assert_eq!(clean_of(&cluster.0, 0).await, 0, "the former checkpoint is there to fall back on");
-        cluster.ok(cluster.journaled(table, &location, 4, &manifests[2]));
-        let clean = async |seconds| clean_of(&cluster.0, seconds).await;
-        assert_eq!((clean(3600).await, clean(0).await, clean(0).await), (0, 2, 0));
-        assert!(store.look(&manifests[0].key).await.unwrap().is_none());
-
-        let ids = [cluster.partition(table, 0).id].into();
-        assert!(super::incomplete(&cluster.0, &ids).await.unwrap().is_empty());
-        let needed = names::file(&folder, super::files_of(&store, &manifests[2]).await.unwrap()[0].id);
-        store.remove(&needed).await.unwrap();
-        let reasons = super::incomplete(&cluster.0, &ids).await.unwrap();
-        assert!(reasons.len() == 1 && reasons.values().all(|reason| reason.starts_with(&needed)), "{reasons:?}");
-    }
-
-    #[tokio::test]
-    async fn a_tidy_journal_is_not_read_again_and_a_damaged_one_holds_up_no_other() {
-        let dir = tempfile::tempdir().unwrap();
-        let location = SnapshotLocation::parse(&format!("file://{}", dir.path().display()), &BTreeMap::new()).unwrap();
-        let store = location.open().unwrap();
-        let mut cluster = Cluster::with_executors(&["a"]);
-        cluster.ok(Command::InitCluster { cluster_id: "one".into() });
-        cluster.ok(Command::SetSnapshotLocation { location: location.clone() });
-        let mut journals = Vec::new();
-        for name in ["t", "u"] {
-            let durability = |value: &str| BTreeMap::from([("durability".to_owned(), value.to_owned())]);
-            let table = cluster.create(NewTable { params: durability("local"), ..new_table(name, 1, &["a"]) });
-            cluster.load_all();
-            cluster.ok(write(table, WriteId::new(), vec![cluster.replicated(table, 0)]));
-            cluster.ok(Command::SetParams {
-                table,
-                schema_version: 0,
-                params: durability("object_store"),
-                definition: None,
-            });
-            let (folder, file) =
-                (names::journal(&cluster.0.cluster_id, cluster.partition(table, 0).id), uuid::Uuid::new_v4());
-            let json = format!(r#"{{"files": [{{"id": "{file}", "bytes": 4, "sha256": ""}}]}}"#);
-            let manifest = StoredObject::of(names::checkpoint(&folder, file), json.as_bytes());
-            store.write(&manifest.key, json.into()).await.unwrap();
-            store.write(&names::file(&folder, file), "rows".into()).await.unwrap();
-            cluster.ok(cluster.journaled(table, &location, 1, &manifest));
-            journals.push((names::file(&folder, uuid::Uuid::new_v4()), manifest));
-        }
-        let (mut tidy, now) = (super::Tidy::default(), std::time::Duration::ZERO);
-        assert_eq!(super::clean_changed(&store, &cluster.0, now, &mut tidy).await.unwrap(), 0);
-
-        // Reading it would fail.
-        store.write(&journals[0].1.key, "damaged".into()).await.unwrap();
-        assert_eq!(super::clean_changed(&store, &cluster.0, now, &mut tidy).await.unwrap(), 0);
-
-        for (stray, _) in &journals {
-            store.write(stray, "rows".into()).await.unwrap();
-        }
-        assert!(super::clean_changed(&store, &cluster.0, now, &mut tidy).await.is_err());
-        assert!(store.look(&journals[0].0).await.unwrap().is_some(), "nobody knows what the damaged journal needs");
-        assert!(store.look(&journals[1].0).await.unwrap().is_none());
-    }
 }

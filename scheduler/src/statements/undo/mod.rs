@@ -24,6 +24,7 @@ use self::restore::Source;
 use super::catalog::CatalogStatement;
 use crate::{
     background,
+    collector::Connected,
     context::StatementContext,
     permit::Need,
     snapshot::{
@@ -138,7 +139,7 @@ impl UndoStatement {
                 let checkpoints = caller.await_store(stored_checkpoints(&state, &table).boxed()).await?;
                 let purge = async {
                     renew_journals(engine, table.id).boxed().await?;
-                    purge_history(engine.node(), &table, checkpoints).boxed().await
+                    purge_history(&connected(engine), &table, checkpoints).boxed().await
                 };
                 // It does not go on in the background, where it would take the history of later writes too.
                 let left = "some of the history may be gone, and the rest is kept; run the statement again";
@@ -186,16 +187,20 @@ async fn purge_dropped(
     tables: &[Arc<Table>],
     caller: &Caller,
 ) -> Result<()> {
-    let (node, before) = (engine.node().clone(), Arc::clone(before));
-    let tables = make_drops_final(&node, &before, tables).boxed().await?;
+    let (cluster, before) = (connected(engine), Arc::clone(before));
+    let tables = make_drops_final(&cluster.node, &before, tables).boxed().await?;
     // No statement can name these tables again, so the removal outlives this one.
     let removal = async move {
-        let removed = remove_journals(&node, &before, &tables).boxed().await;
+        let removed = remove_journals(&cluster, &before, &tables).boxed().await;
         removed.inspect_err(|error| tracing::warn!(%error, "the journals of purged tables are left to the clean-up"))
     };
     let removed = background::spawn(removal.boxed());
     let left = "it cannot be undone, and the removal from the object store goes on in the background";
     caller.await_store_leaving(left, removed).await
+}
+
+fn connected(engine: &StatementContext) -> Connected {
+    Connected { node: engine.node().clone(), channels: engine.channels().clone() }
 }
 
 async fn drop_and_purge(

@@ -59,6 +59,20 @@ impl Folder {
         Ok(Listed { key: key.to_owned(), bytes: metadata.len(), modified_ms })
     }
 
+    pub(super) fn children(&self, key: &str) -> io::Result<(Vec<String>, Vec<Listed>)> {
+        let (mut folders, mut objects) = (Vec::new(), Vec::new());
+        for entry in unless_missing(fs::read_dir(self.path(key)))?.into_iter().flatten() {
+            let entry = entry?;
+            let Ok(name) = entry.file_name().into_string() else { continue };
+            if entry.file_type()?.is_dir() {
+                folders.push(name);
+            } else if !name.ends_with(LOCK) {
+                objects.extend(unless_missing(self.look(&format!("{key}/{name}")))?);
+            }
+        }
+        Ok((folders, objects))
+    }
+
     /// Fine if some are missing.
     pub(super) fn remove_all(&self, keys: &[String]) -> io::Result<()> {
         for key in keys {

@@ -36,6 +36,23 @@ impl SnapshotStore {
         }
     }
 
+    /// The names of the folders in a folder, and the objects beside them.
+    ///
+    /// # Errors
+    /// As [`list`](Self::list).
+    #[doc(hidden)]
+    pub async fn children(&self, folder: &str) -> Result<(Vec<String>, Vec<Listed>)> {
+        match &self.backend {
+            Backend::Folder(root) => self.on_disk(root, folder, |root, key| root.children(key)).await,
+            Backend::Bucket { store, prefix } => {
+                let found = async { store.list_with_delimiter(Some(&self.path(folder)?)).await };
+                let found = found.await.map_err(|e| self.failed("listing", folder, e))?;
+                let names = found.common_prefixes.iter().filter_map(|path| path.filename()).map(str::to_owned);
+                Ok((names.collect(), found.objects.iter().map(|meta| listed(prefix, meta)).collect()))
+            }
+        }
+    }
+
     async fn next_page(&self, root: &Arc<Folder>, folder: &str, mut walk: Walk) -> Result<Option<(Vec<Listed>, Walk)>> {
         let read = self.on_disk(root, folder, move |root, _| Ok((walk.next_page(root, BATCH)?, walk)));
         Ok(Some(read.await?).filter(|(page, _)| !page.is_empty()))
@@ -136,6 +153,12 @@ mod tests {
             std::fs::write(path, "x").unwrap();
         }
         for store in [bucket, SnapshotStore::folder(dir.path().to_owned(), "folder".into())] {
+            let (mut folders, beside) = store.children("a").await.unwrap();
+            folders.sort();
+            assert_eq!((folders, beside), (vec!["0".to_owned(), "1".to_owned()], Vec::new()));
+            assert_eq!(store.children("ab").await.unwrap(), (Vec::new(), store.list("ab").await.unwrap()));
+            assert_eq!(store.children("none").await.unwrap(), (Vec::new(), Vec::new()));
+
             let stays = |key: &str| key.ends_with('7');
             let mut seen = 0;
             let unused = |object: &Listed| {

@@ -1,0 +1,70 @@
+//! What a sweep asks of the cluster.
+use std::{sync::Arc, time::Duration};
+
+use ancho_common::{
+    cold_tier::{ColdUsage, USAGE_CALL},
+    error::{Error, Result},
+    node_calls::{self, decode, encode},
+    plan::channels::Channels,
+};
+use ancho_control::{
+    raft::RaftNode,
+    state::{ClusterState, Executor},
+};
+use ancho_macros::async_trait;
+
+/// How long an executor may take to answer. Far less than it keeps a partition that it has handed over.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+#[async_trait]
+pub(crate) trait ClusterView: Send + Sync {
+    /// The newest state.
+    async fn state(&self) -> Result<Arc<ClusterState>>;
+
+    /// The files of these folders that an executor depends on.
+    async fn usage(&self, executor: &Executor, folders: &[String]) -> Result<ColdUsage>;
+
+    /// See [`RaftNode::check_before_cleanup`].
+    async fn check_before_cleanup(&self) -> Result<()>;
+}
+
+/// The cluster of a running scheduler.
+#[derive(Clone)]
+pub(crate) struct Connected {
+    pub(crate) node: RaftNode,
+    pub(crate) channels: Channels,
+}
+
+#[async_trait]
+impl ClusterView for Connected {
+    async fn state(&self) -> Result<Arc<ClusterState>> {
+        self.node.linearizable().await
+    }
+
+    async fn usage(&self, executor: &Executor, folders: &[String]) -> Result<ColdUsage> {
+        let (channel, request) = (self.channels.get(&executor.url)?, encode(&folders)?);
+        decode(&node_calls::call(channel, USAGE_CALL, request, TIMEOUT).await?)
+    }
+
+    async fn check_before_cleanup(&self) -> Result<()> {
+        self.node.check_before_cleanup().await
+    }
+}
+
+/// A state that its caller vouches for. Its executors cannot be asked, so whatever they might hold stays.
+pub(crate) struct Offline(pub(crate) Arc<ClusterState>);
+
+#[async_trait]
+impl ClusterView for Offline {
+    async fn state(&self) -> Result<Arc<ClusterState>> {
+        Ok(Arc::clone(&self.0))
+    }
+
+    async fn usage(&self, _executor: &Executor, _folders: &[String]) -> Result<ColdUsage> {
+        Err(Error::unavailable("only a running scheduler can ask it"))
+    }
+
+    async fn check_before_cleanup(&self) -> Result<()> {
+        Ok(())
+    }
+}
