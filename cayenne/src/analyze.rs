@@ -9,10 +9,11 @@ use arrow::datatypes::Field;
 use arrow::error::ArrowError;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::execute_stream;
-use futures::TryStreamExt;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use crate::error::{Error, Result};
 use crate::file::cold::{Section, decode_entries};
+use crate::file::statistics::Entry;
 use crate::file::statistics::sample::{SampledRows, Sampler};
 use crate::file::statistics::{
     MIN_ROWS, SAMPLED_ROWS, StatisticsBuilder, covered_columns, decode_sample, sample_name, sketch_name, values,
@@ -26,6 +27,10 @@ use crate::state::VisibleFile;
 /// A sketch still counts deleted values, so it is not used once more than one row in this many is deleted.
 /// Compaction leaves files with fewer, which would be read for each estimate.
 const DELETED_ONE_IN: u64 = 3;
+
+/// Remote files whose statistics are fetched at a time, and how long an estimate waits for all.
+const FETCHED_AT_ONCE: usize = 16;
+const FETCH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Which statistics are wanted. Columns are positions in the schema, of primitive, Boolean or text types.
 #[derive(Debug, Clone, Default)]
@@ -71,6 +76,7 @@ impl PinnedVersion {
         if let Some(column) = request.counted.iter().chain(&request.sampled).find(|column| !covered.contains(column)) {
             return Err(failed(ArrowError::InvalidArgumentError(format!("column {column} has none"))));
         }
+        self.fetch_statistics().await;
         let (pin, wanted) = (self.clone(), request.clone());
         let Stored { mut statistics, uncounted, unsampled } =
             self.partition().blocking("reading statistics", move |_| Ok(pin.stored_statistics(&wanted))).await?;
@@ -113,7 +119,7 @@ impl PinnedVersion {
         let names = [self.entry_names(&columns, sketch_name), self.sample_names(&columns)].concat();
         let mut analyzed = 0;
         for entry in self.files() {
-            if entry.file.summary.rows < MIN_ROWS || entry.file.cold().is_some() {
+            if entry.file.summary.rows < MIN_ROWS || !entry.file.is_local() {
                 continue;
             }
             let (file, names) = (entry.file.name.clone(), names.clone());
@@ -139,6 +145,14 @@ impl PinnedVersion {
         Ok(analyzed)
     }
 
+    async fn fetch_statistics(&self) {
+        let remote = self.files().iter().map(|entry| &entry.file).filter(|file| file.remote().is_some());
+        let (remote, partition): (Vec<_>, _) = (remote.cloned().collect(), &self.partition());
+        let fetch = stream::iter(remote)
+            .for_each_concurrent(FETCHED_AT_ONCE, |file| async move { partition.fetch_statistics(&file).await });
+        let _ = tokio::time::timeout(FETCH_TIMEOUT, fetch.boxed()).await;
+    }
+
     /// Blocks.
     fn stored_statistics(&self, request: &StatisticsRequest) -> Stored {
         let sketch_names = self.entry_names(&request.counted, sketch_name);
@@ -146,7 +160,7 @@ impl PinnedVersion {
         let mut stored = Stored::default();
         stored.statistics.sketches.resize(request.counted.len(), Sketch::default());
         for entry in self.files() {
-            if entry.file.cold().is_some() {
+            if !entry.file.is_local() {
                 self.add_cold(entry, (&sketch_names, &sample_names), request, &mut stored.statistics);
                 continue;
             }
@@ -176,7 +190,7 @@ impl PinnedVersion {
         stored
     }
 
-    /// Adds what a cold file's metadata has, however coarse: estimates are not worth a download. Blocks.
+    /// Adds what is known of a cold or remote file, however coarse: estimates are not worth a download. Blocks.
     fn add_cold(
         &self,
         entry: &VisibleFile,
@@ -185,8 +199,12 @@ impl PinnedVersion {
         statistics: &mut VersionStatistics,
     ) -> Option<()> {
         let file = &entry.file;
-        let section = file.cold()?.object.section(Section::Statistics);
-        let entries = decode_entries(&local_section(&self.inner().dir, file.id, section)?)?;
+        let entries: Vec<Entry> = match file.cold() {
+            Some(cold) => {
+                decode_entries(&local_section(&self.inner().dir, file.id, cold.object.section(Section::Statistics))?)?
+            }
+            None => self.inner().metastore.lock().all_statistics(&file.name),
+        };
         let content = |name: &String| entries.iter().find(|entry| entry.name == *name).map(|entry| &entry.content);
         for (all, name) in statistics.sketches.iter_mut().zip(sketch_names) {
             if let Some(own) = content(name).and_then(|content| Sketch::decode(content)) {

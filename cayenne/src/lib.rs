@@ -29,7 +29,7 @@
 //! | `analyze` | merges the sketches and samples of files for the optimizer, and computes missing ones |
 //! | `compaction` | rewrites files and builds missing indexes |
 //! | `write` | stages and publishes writes, transactions and schema changes; replaces files |
-//! | `offload` | moves data files to the cold tier |
+//! | `offload` | moves data files to the cold tier; evicts and fills those that a journal has |
 //! | `keyed` | reads rows by primary key or index, and resolves a write against the stored keys |
 //! | `scan` | pinned versions as a DataFusion plan |
 //! | `partition` | the open partition: pins, the key index, garbage collection, verification |
@@ -97,6 +97,8 @@ pub use descriptors::limit::{descriptor_limit, is_out_of_descriptors};
 pub use error::{Error, Place, Result, is_cold_unavailable};
 pub use failpoint::{Failpoints, Outcome, Step};
 pub use file::cold::{ColdObject, ColdSection, cold_keys_in_use};
+#[doc(hidden)]
+pub use file::remote::StoreFolder;
 pub use format::encoding::Checksum;
 pub use format::session::{Compression, use_refresh_encoders};
 pub use keyed::get::{GetOutcome, GetRequest};
@@ -105,6 +107,8 @@ pub use keyed::sharing::share_key_memory;
 pub use keys::spec::{ConflictDetection, DeletionMode, TableSettings};
 pub use keys::write_keys::KeyRule;
 pub use metastore::{MetastoreUsage, metastore_usage};
+#[doc(hidden)]
+pub use offload::evict::Eviction;
 pub use options::compaction::CompactionOptions;
 pub use options::disk_space::{DiskLimit, DiskSpace};
 pub use options::maintenance::{DeltaEncoding, Vacuum};
@@ -120,6 +124,8 @@ pub use options::tuning::Tuning;
 pub use options::{Clock, PartitionIdentity, PartitionOptions, Retention, WriteMode, WriteOptions};
 pub use partition::Partition;
 pub use partition::cold::{ColdStore, ColdTier, TierFile, has_cold_files};
+#[doc(hidden)]
+pub use partition::disk_cache::{CachedFile, DiskCache, FileStore, ReadPriority};
 pub use partition::index_usage::IndexUsage;
 pub use partition::pin::{FileInfo, PinnedVersion};
 pub use partition::removal::{remove_partition, set_metastore_aside};

@@ -3,14 +3,14 @@ use std::{io, ops::Range, path::Path};
 
 use ancho_common::{
     cold_tier::ColdLocation,
-    error::{Error, ErrorKind, Result},
+    error::Result,
     snapshot::{SnapshotStore, StoredObject},
 };
 use ancho_macros::async_trait;
 use bytes::Bytes;
 use cayenne::{Checksum, ColdStore};
 
-use crate::metric;
+use crate::{metric, snapshots::as_io};
 
 /// A bucket that cannot be opened, for a missing variable, fails each request with that reason.
 #[derive(Debug)]
@@ -56,9 +56,4 @@ impl ColdStore for Bucket {
         metrics::counter!(metric::COLD_TRANSFERS, "direction" => "download").increment(bytes.len() as u64);
         Ok(bytes)
     }
-}
-
-fn as_io(error: Error) -> io::Error {
-    let kind = if error.kind == ErrorKind::NotFound { io::ErrorKind::NotFound } else { io::ErrorKind::Other };
-    io::Error::new(kind, error.message)
 }

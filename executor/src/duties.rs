@@ -43,6 +43,7 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.always("corrupt_partitions", &parts.host, PartitionHost::replace_damaged);
     duties.always("replica_alignment", &parts.host, PartitionHost::follow_primaries);
     duties.always("cold_tier_uploads", &parts.host, PartitionHost::tier_tables);
+    duties.always("disk_cache", parts, |p| p.host.run_disk_cache(p.dir, p.disk_reserve));
     duties.always("scrub", parts, |p| p.scrubber.run(p.compute));
     duties.always("sweep", parts, sweep);
     duties.always("partition_metrics", parts, |p| {

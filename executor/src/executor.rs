@@ -259,6 +259,7 @@ fn routes(
     Arc::clone(running.host.cluster()).serve_leader(&calls);
     running.host.serve_holds(&calls);
     running.host.serve_journals(&calls);
+    running.host.serve_disk_cache(&calls);
     running.host.serve_row_changes(&calls, compute.clone());
     running.host.serve_reorders(&calls, compute.clone());
     running.host.serve_aggregates(&calls, compute.clone());
@@ -427,6 +428,12 @@ impl ExecutorHandle {
     /// Changes how it scrubs, which begins with [`ScrubOptions::default`].
     pub fn configure_scrub(&self, options: ScrubOptions) {
         self.inner.scrubber.configure(options);
+    }
+
+    /// Bounds the bytes on disk of the large files that a journal has too. By default only the disk does.
+    #[doc(hidden)]
+    pub fn limit_disk_cache(&self, bytes: Option<u64>) {
+        self.inner.host.limit_disk_cache(bytes);
     }
 
     /// How its session stands.

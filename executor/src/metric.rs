@@ -15,6 +15,8 @@
 //! | `ancho_executor_journal_bytes_total` | counter | | bytes that went into journals in the object store |
 //! | `ancho_executor_restored_bytes_total` | counter | | bytes of data files that came from the object store |
 //! | `ancho_executor_restores_total` | counter | `outcome` | attempts to restore a partition: from the `newest` manifest, from a `fallback`, or `failed` |
+//! | `ancho_store_only_bytes` | gauge | `table` | data files that are not whole on this disk, and are read from the object store |
+//! | `ancho_disk_cache_failures_total` | counter | | failures of evicting and filling files |
 //! | `cayenne_cold_transfer_bytes_total` | counter | `direction` | bytes of each `upload` to a cold tier and each `download` from one |
 //! | `cayenne_cold_tiering_failures_total` | counter | `table` | failures of the background work on a cold tier |
 //! | `cayenne_tier_bytes` | gauge | `executor`, `table`, `tier` | data files of a table with a cold tier: `local` and `cold` |
@@ -51,6 +53,8 @@ pub(crate) const REPLICATED_BYTES: &str = "ancho_executor_replicated_bytes_total
 pub(crate) const JOURNAL_BYTES: &str = "ancho_executor_journal_bytes_total";
 pub(crate) const RESTORED_BYTES: &str = "ancho_executor_restored_bytes_total";
 pub(crate) const RESTORES: &str = "ancho_executor_restores_total";
+pub(crate) const STORE_ONLY_BYTES: &str = "ancho_store_only_bytes";
+pub(crate) const DISK_CACHE_FAILURES: &str = "ancho_disk_cache_failures_total";
 pub(crate) const COLD_TRANSFERS: &str = "cayenne_cold_transfer_bytes_total";
 pub(crate) const COLD_FAILURES: &str = "cayenne_cold_tiering_failures_total";
 pub(crate) const TIER_BYTES: &str = "cayenne_tier_bytes";
@@ -88,6 +92,8 @@ pub(crate) fn describe() {
     describe_counter!(JOURNAL_BYTES, Unit::Bytes, "Bytes that went into journals in the object store");
     describe_counter!(RESTORED_BYTES, Unit::Bytes, "Bytes of data files that came from the object store");
     describe_counter!(RESTORES, "Attempts to restore a partition, by how they ended");
+    describe_gauge!(STORE_ONLY_BYTES, Unit::Bytes, "Bytes of data files that are read from the object store");
+    describe_counter!(DISK_CACHE_FAILURES, "Failures of evicting and filling files");
     describe_counter!(COLD_TRANSFERS, Unit::Bytes, "Bytes uploaded to and downloaded from cold tiers");
     describe_counter!(COLD_FAILURES, "Failures of the background work on a cold tier");
     describe_gauge!(TIER_BYTES, Unit::Bytes, "Bytes of data files of a table with a cold tier, by where they are");

@@ -74,6 +74,7 @@ mod snapshot;
 mod spool;
 mod spreading;
 mod statements;
+mod store_only;
 mod survey;
 mod temporary;
 mod usage;

@@ -181,7 +181,7 @@ impl ViewFile {
     /// Whether to compute its state before a query asks. Only queries download cold files.
     pub(super) fn needs_upkeep(&self) -> bool {
         let is_wanted = matches!(*self.slot.entry.lock(), Entry::Missing | Entry::Kept(_));
-        is_wanted && self.entry().file.cold().is_none() && self.cached().is_none()
+        is_wanted && self.entry().file.is_local() && self.cached().is_none()
     }
 
     /// Its groups, which are kept if there is room. `None` if they do not fit in memory.

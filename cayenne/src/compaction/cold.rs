@@ -46,7 +46,7 @@ impl Partition {
                 if bytes < target_bytes.saturating_mul(TARGETS_PER_PASS)
                     && left.remove(&entry.file.id)
                     && !facts[at].busy
-                    && entry.file.cold().is_none()
+                    && entry.file.is_local()
                     && (gains_alone(at) || entry.file.in_tail || facts[at].bytes < WORTH_MERGING.min(target_bytes / 4))
                 {
                     picked.push(at);
@@ -86,14 +86,19 @@ impl Partition {
         self.rewrite_picks(None, resources, pick).await
     }
 
-    /// Rewrites each cold file that has deleted rows or a base, and uploads its replacement before the next is downloaded.
+    /// Rewrites each cold or remote file that has deleted rows or a base, and remote ones that may be out of order. With a cold
+    /// tier, a replacement is uploaded before the next file is downloaded.
     pub(super) async fn purge_cold(&self, resources: &CompactionResources) -> Result<CompactionReport> {
         let mut report = CompactionReport::default();
         let thinned: Vec<Uuid> = {
             let pin = self.pin(None)?;
-            let cold = pin.files().iter().filter(|entry| entry.file.cold().is_some());
-            let thinned =
-                cold.filter(|entry| entry.deleted_rows() > 0 || crate::format::layout::has_base(entry.file.id));
+            let (cold, is_ordered) =
+                (pin.files().iter().filter(|entry| !entry.file.is_local()), self.table_facts().ordered);
+            let thinned = cold.filter(|entry| {
+                entry.deleted_rows() > 0
+                    || crate::format::layout::has_base(entry.file.id)
+                    || (is_ordered && entry.file.remote().is_some())
+            });
             thinned.map(|entry| entry.file.id).collect()
         };
         for id in thinned {
@@ -138,10 +143,12 @@ impl Partition {
     }
 }
 
-/// The facts with cold files marked as busy, which keeps the policy from them.
+/// The facts with cold and remote files marked as busy, which keeps the policy from them. A remote one that is mostly deleted
+/// is worth its download.
 pub(super) fn without_cold(mut facts: Vec<FileFacts>, pin: &PinnedVersion) -> Vec<FileFacts> {
     for (facts, entry) in facts.iter_mut().zip(pin.files()) {
-        facts.busy |= entry.file.cold().is_some();
+        let is_thin = entry.file.remote().is_some() && facts.deleted_rows as f64 >= facts.rows as f64 * DELETED_SHARE;
+        facts.busy |= !entry.file.is_local() && !is_thin;
     }
     facts
 }

@@ -36,7 +36,7 @@ impl Partition {
             return PassOrder { order: self.inner.tuning().row_order.clone(), is_automatic: false };
         }
         let rows: u64 = files.iter().map(|entry| entry.rows()).sum();
-        if rows < MIN_ROWS || files.iter().any(|entry| entry.file.cold().is_some()) || self.is_short_of_space() {
+        if rows < MIN_ROWS || files.iter().any(|entry| !entry.file.is_local()) || self.is_short_of_space() {
             return PassOrder::UNSORTED;
         }
         match self.columns_to_sort_by(pin, files, is_alone).await {

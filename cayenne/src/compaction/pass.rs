@@ -117,12 +117,17 @@ impl Partition {
             .collect()
     }
 
-    /// Rewrites all local files as one, whether or not it is worth it, and each cold file that has deleted rows or a base.
+    /// Rewrites all local files as one, whether or not it is worth it, and each other file that has deleted rows or a base.
+    /// Remote files are filled first, as far as there is room.
     ///
     /// # Errors
     /// As [`compact`](Self::compact).
     pub async fn compact_all(&self, resources: &CompactionResources) -> Result<CompactionReport> {
         let mut report = CompactionReport::default();
+        if !self.inner.tuning().follows {
+            let files: Vec<Uuid> = self.tier_files().iter().rev().map(|file| file.id).collect();
+            Box::pin(self.warm(&files, &|_| ())).await?;
+        }
         // A base holds the values that updates have replaced.
         let erases = self.tier_files().iter().any(|file| !file.is_cold && crate::format::layout::has_base(file.id));
         self.compact_once(resources, &mut report, |files, table| policy::pick_all(files, table.ordered || erases))

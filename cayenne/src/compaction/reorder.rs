@@ -67,7 +67,7 @@ impl Partition {
             let is_addition = !facts.settled && rows_of_commits[&facts.generation] <= pin.summary().rows / 2;
             (is_addition || learned_at.is_some_and(|generation| facts.generation <= generation))
                 && entry.rows() >= MIN_ROWS
-                && entry.file.cold().is_none()
+                && entry.file.is_local()
                 && !state.examined.contains(&entry.file.id)
         };
         (0..facts.len()).filter(is_unexamined).collect()

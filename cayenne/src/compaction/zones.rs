@@ -29,7 +29,7 @@ pub(super) struct Zones(Vec<(usize, Vec<Zone>)>);
 impl Zones {
     /// Of the largest of these files. Cold ones are left out, since that would be a download.
     pub(super) async fn read(pin: &PinnedVersion, mut files: Vec<&VisibleFile>, columns: &[usize]) -> Result<Self> {
-        files.retain(|entry| entry.file.cold().is_none() && entry.rows() > 0);
+        files.retain(|entry| entry.file.is_local() && entry.rows() > 0);
         files.sort_by_key(|entry| (Reverse(entry.rows()), entry.file.id));
         files.dedup_by_key(|entry| entry.file.id);
         files.truncate(MAX_FILES);
@@ -66,7 +66,7 @@ impl Zones {
 
 /// The largest and the newest local files.
 pub(super) fn typical_files(pin: &PinnedVersion) -> Vec<&VisibleFile> {
-    let mut files: Vec<&VisibleFile> = pin.files().iter().filter(|entry| entry.file.cold().is_none()).collect();
+    let mut files: Vec<&VisibleFile> = pin.files().iter().filter(|entry| entry.file.is_local()).collect();
     let newest = files.split_off(files.len().saturating_sub(TYPICAL_FILES));
     files.sort_by_key(|entry| Reverse(entry.rows()));
     files.truncate(TYPICAL_FILES);

@@ -316,8 +316,8 @@ pub enum Error {
     /// A data file was fetched and is not what the manifest says.
     #[error("{place}: the copy of data file '{file}' is damaged: {detail}; use another snapshot or replica")]
     CopyDamaged { place: Arc<Place>, file: String, detail: String },
-    /// The store of cold files does not answer, or does not give what was asked for.
-    #[error("{place}: the cold store is not available for data file '{file}': {detail}; try again")]
+    /// The store of cold or remote files does not answer, or does not give what was asked for.
+    #[error("{place}: the object store is not available for data file '{file}': {detail}; try again")]
     ColdUnavailable { place: Arc<Place>, file: String, detail: String },
 
     /// A cold file's object fails its checksum. All replicas share it, so the partition does not count as damaged.

@@ -34,6 +34,11 @@ impl CheckedFile {
         Ok(Self { local: LocalFile::open(&file.path)?, file: Arc::clone(file) })
     }
 
+    /// The cached blocks of a remote file. Reading one that is not there fails its checksum.
+    pub(crate) fn open_sparse(file: &Arc<DataFile>, path: &std::path::Path) -> io::Result<Self> {
+        Ok(Self { local: LocalFile::open(path)?, file: Arc::clone(file) })
+    }
+
     pub(crate) fn disable_read_ahead(&self) {
         self.local.pieces().for_each(|piece| advise(piece, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM));
     }

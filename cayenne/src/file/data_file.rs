@@ -11,7 +11,9 @@ use uuid::Uuid;
 use super::checked::BlockSums;
 use super::cold::Cold;
 use super::file_set::base::KnownBase;
+use super::heat::Heat;
 use super::record::{FileRecord, Storage};
+use super::remote::Remote;
 use super::resident::Resident;
 use crate::format::layout;
 use crate::schema::TableSchema;
@@ -30,6 +32,11 @@ pub(crate) struct DataFile {
     pub(crate) resident: Option<Arc<Resident>>,
     /// Set before the file at the path is removed, so whoever misses that file looks here again.
     cold: OnceLock<Box<Cold>>,
+    /// Set before the file at the path is removed, and cleared after it is back.
+    remote: Mutex<Option<Arc<Remote>>>,
+    /// It is remote, or has been in this process.
+    was_remote: AtomicBool,
+    pub(crate) heat: Heat,
     /// This process has made it part of a version.
     published: AtomicBool,
     pub(crate) sha256: [u8; 32],
@@ -64,12 +71,20 @@ pub(crate) struct Origin {
 impl DataFile {
     /// `None` if the record's name is not that of a data file. `schema` is the one that the record names.
     pub(crate) fn new(dir: &Path, record: &FileRecord, schema: &Arc<TableSchema>) -> Option<Self> {
+        let id = layout::file_id(&record.path)?;
+        let remote = match &record.storage {
+            Storage::Remote(folder) => Some(Arc::new(Remote::new(dir, id, folder.as_ref().clone()))),
+            _ => None,
+        };
         Some(Self {
             schema: Arc::clone(schema),
-            id: layout::file_id(&record.path)?,
+            id,
+            was_remote: AtomicBool::new(remote.is_some()),
+            remote: Mutex::new(remote),
+            heat: Heat::default(),
             name: record.path.clone(),
             path: dir.join(&record.path),
-            in_tail: !matches!(record.storage, Storage::File | Storage::Cold(_)),
+            in_tail: !matches!(record.storage, Storage::File | Storage::Cold(_) | Storage::Remote(_)),
             cold: match &record.storage {
                 Storage::Cold(object) => OnceLock::from(Box::new(Cold::new(object.as_ref().clone()))),
                 _ => OnceLock::new(),
@@ -105,6 +120,27 @@ impl DataFile {
     /// To be called with the metastore locked.
     pub(crate) fn set_cold(&self, cold: Cold) {
         self.cold.get_or_init(|| Box::new(cold));
+    }
+
+    /// What is known of it while it is remote.
+    pub(crate) fn remote(&self) -> Option<Arc<Remote>> {
+        if self.was_remote.load(Ordering::SeqCst) { self.remote.lock().clone() } else { None }
+    }
+
+    /// To be called with the metastore locked, unless that does not know the file yet.
+    pub(crate) fn set_remote(&self, remote: Option<Arc<Remote>>) {
+        self.was_remote.fetch_or(remote.is_some(), Ordering::SeqCst);
+        *self.remote.lock() = remote;
+    }
+
+    /// Whether reading it needs no store.
+    pub(crate) fn is_local(&self) -> bool {
+        self.cold().is_none() && self.remote().is_none()
+    }
+
+    /// Whether the key index may have passed over it. Unlike [`is_local`](Self::is_local), this never changes back.
+    pub(crate) fn was_ever_absent(&self) -> bool {
+        self.cold().is_some() || self.was_remote.load(Ordering::SeqCst)
     }
 
     pub(crate) fn is_published(&self) -> bool {

@@ -21,6 +21,8 @@ pub(crate) enum Storage {
     NewInTail(bytes::Bytes),
     /// In the store of the cold tier.
     Cold(Box<super::cold::ColdObject>),
+    /// In a journal or a snapshot, and at most in part on disk.
+    Remote(Box<super::remote::StoreFolder>),
     /// Here and nowhere else.
     Memory(Arc<Resident>),
 }

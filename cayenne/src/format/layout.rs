@@ -6,6 +6,7 @@
 //! <partition>/files/<id>.vortex immutable data files
 //! <partition>/files/<id>.base   with <id>.suffix in the place of <id>.vortex: see `local_file`
 //! <partition>/cold/<id>.meta    checksums, key filter and statistics of a cold file; a copy of what the store has
+//! <partition>/cache/<id>.blocks the blocks of a remote file that are on disk, as a sparse file
 //! <partition>/lookup_index/<id>-<run>.idx  runs of secondary indexes, each of one data file
 //! ```
 
@@ -27,6 +28,8 @@ pub(crate) const FILES: &str = "files";
 pub(crate) const RUNS: &str = "lookup_index";
 /// Metadata of cold files. Not there before the first one.
 pub(crate) const COLD: &str = "cold";
+/// Blocks of remote files. Not there before the first one.
+pub(crate) const CACHE: &str = "cache";
 const EXTENSION: &str = "vortex";
 const PIECE_EXTENSIONS: [&str; 2] = ["base", "suffix"];
 const RUN_EXTENSION: &str = "idx";
@@ -80,6 +83,11 @@ pub(crate) fn written_ms(file: Uuid) -> u64 {
 /// The local copy of a cold file's metadata.
 pub(crate) fn cold_metadata(dir: &Path, file: Uuid) -> PathBuf {
     dir.join(COLD).join(format!("{}.meta", file.simple()))
+}
+
+/// The sparse file of a remote file.
+pub(crate) fn cached_blocks(dir: &Path, file: Uuid) -> PathBuf {
+    dir.join(CACHE).join(format!("{}.blocks", file.simple()))
 }
 
 /// The name of a data file, relative to the partition directory.

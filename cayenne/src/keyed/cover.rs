@@ -18,14 +18,19 @@ use crate::partition::{Inner, Partition};
 use crate::state::VisibleFile;
 
 impl Keyed {
-    /// Returns whether the file is cold and not in the index, and then loads its filter if that is on disk. It never asks
+    /// Returns whether the file is cold or remote and not in the index, and then loads its filter if that is on disk. It never asks
     /// the store, since commits wait for it.
     pub(crate) async fn load_cold_filter(&self, inner: &Inner, file: &DataFile) -> bool {
-        let Some(cold) = file.cold() else { return false };
-        if self.with_index(|indexed| indexed.index.number_of(file.id).is_some()) {
+        if file.is_local() || self.with_index(|indexed| indexed.index.number_of(file.id).is_some()) {
             return false;
         }
-        let stored = load_section(&inner.dir, file.id, cold, Section::Keys).await;
+        let stored = match file.cold() {
+            Some(cold) => load_section(&inner.dir, file.id, cold, Section::Keys).await,
+            None => {
+                let (metastore, name) = (std::sync::Arc::clone(&inner.metastore), file.name.clone());
+                tokio::task::spawn_blocking(move || metastore.lock().key_filter(&name)).await.ok().flatten()
+            }
+        };
         if let Some(filter) = stored.and_then(|bytes| BloomFilter::decode(&bytes)) {
             self.with_index(|indexed| indexed.cold.insert(file.id, filter));
         }

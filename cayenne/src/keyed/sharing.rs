@@ -34,7 +34,7 @@ pub fn share_key_memory(partitions: &[Partition], bytes: usize, now: Instant) ->
 /// `None` if the partition is closed.
 fn claim_of(partition: &Partition, keyed: &Keyed, now: Instant) -> Option<Claim> {
     let pin = partition.pin(None).ok()?;
-    let local = pin.files().iter().filter(|entry| entry.file.cold().is_none());
+    let local = pin.files().iter().filter(|entry| entry.file.is_local());
     let local_rows: u64 = local.map(|entry| entry.rows()).sum();
     let (exact_bytes, is_exact) =
         keyed.with_index(|indexed| (indexed.index.exact_bytes(local_rows), indexed.index.is_exact()));

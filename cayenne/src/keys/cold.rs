@@ -44,6 +44,11 @@ impl ColdFilters {
         self.account.note(self.memory());
     }
 
+    pub(crate) fn remove(&mut self, file: Uuid) {
+        self.filters.remove(&file);
+        self.account.note(self.memory());
+    }
+
     pub(crate) fn keep_only(&mut self, files: &HashSet<Uuid>) {
         if !self.filters.is_empty() {
             self.filters.retain(|file, _| files.contains(file));

@@ -319,6 +319,9 @@ fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -
         if let Storage::Cold(object) = &file.storage {
             super::cold::insert_cold(tx, &file.path, object)?;
         }
+        if let Storage::Remote(folder) = &file.storage {
+            super::remote::insert_remote(tx, &file.path, folder)?;
+        }
         if let Storage::NewInTail(bytes) = &file.storage {
             run(tx, "INSERT INTO tail (path, content) VALUES (?1, ?2)", params![file.path, bytes.as_ref()])?;
         }

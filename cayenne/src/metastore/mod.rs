@@ -14,6 +14,7 @@ mod differences;
 mod format;
 mod pool;
 mod read;
+mod remote;
 mod runs;
 mod schemas;
 mod scrub;
@@ -49,6 +50,7 @@ use schemas::encode_schema;
 
 pub(crate) use change::{Expired, NewWrite};
 pub use pool::{MetastoreUsage, metastore_usage};
+pub(crate) use remote::RemoteRecord;
 pub(crate) use schemas::decode_defaults;
 pub(crate) use sync_group::{Committed, SyncGroup};
 

@@ -62,10 +62,12 @@ impl Metastore {
         while let Some(row) = rows.next().map_err(self.failed("read files"))? {
             files.push(self.file_from_row(row)?);
         }
-        let mut cold = self.cold_files()?;
+        let (mut cold, mut remote) = (self.cold_files()?, self.remote_files()?);
         for file in &mut files {
             if let Some(object) = cold.remove(&file.path) {
                 file.storage = Storage::Cold(Box::new(object));
+            } else if let Some(folder) = remote.remove(&file.path) {
+                file.storage = Storage::Remote(Box::new(folder));
             }
         }
         let staged = self.read_writes(WRITE_STATISTICS, "version IS NULL ORDER BY sealed_ms, write_id", &[])?;

@@ -1,4 +1,4 @@
-//! The optimizer statistics and the block checksums of data files.
+//! The optimizer statistics, block checksums and key filters of data files.
 //!
 //! Nothing depends on them, so the format is the same with and without their table, which the first entry creates. An
 //! older build ignores it, and removes a file's entries through the foreign key.
@@ -23,6 +23,8 @@ CREATE TABLE IF NOT EXISTS file_statistics (
 
 /// The entry with a file's SHA-256 and then the CRC-32 of each block, little-endian.
 const CHECKSUMS: &str = "block checksums";
+/// The entry with the Bloom filter of a remote file's keys.
+const KEY_FILTER: &str = "key filter";
 /// A file of fewer blocks is hashed about as fast as its checksums are looked up.
 pub(crate) const MIN_STORED_CHECKSUMS: usize = 16;
 
@@ -34,7 +36,31 @@ impl Metastore {
 
     /// Not synced, since they can be computed again.
     pub(crate) fn set_checksums(&mut self, file: &str, sha256: &[u8; 32], sums: &[u32]) -> Result<()> {
-        self.commit("record checksums", |tx| insert(tx, file, &[checksums_entry(sha256, sums)])).map(|_| ())
+        self.commit("record checksums", |tx| insert_checksums(tx, file, sha256, sums)).map(|_| ())
+    }
+
+    /// `None` if it is missing or corrupt.
+    pub(crate) fn key_filter(&self, file: &str) -> Option<Vec<u8>> {
+        self.statistics(file, &[KEY_FILTER.to_owned()])?.pop()
+    }
+
+    /// Not synced, since it can be computed again.
+    pub(crate) fn set_key_filter(&mut self, file: &str, content: Vec<u8>) -> Result<()> {
+        let entry = Entry { name: KEY_FILTER.to_owned(), content };
+        self.commit("record a key filter", |tx| insert(tx, file, &[entry])).map(|_| ())
+    }
+
+    /// All optimizer statistics of a file. None if any is corrupt.
+    pub(crate) fn all_statistics(&self, file: &str) -> Vec<Entry> {
+        let read = || {
+            let sql = "SELECT name FROM file_statistics WHERE file = ?1 AND name NOT IN (?2, ?3)";
+            let mut select = self.connection().ok()?.prepare(sql).ok()?;
+            let names = select.query_map(params![file, CHECKSUMS, KEY_FILTER], |row| row.get(0)).ok()?;
+            let names: Vec<String> = names.collect::<rusqlite::Result<_>>().ok()?;
+            let contents = self.statistics(file, &names)?;
+            Some(names.into_iter().zip(contents).map(|(name, content)| Entry { name, content }).collect())
+        };
+        read().unwrap_or_default()
     }
 
     /// The contents of a file's entries of these names. `None` if one is missing or corrupt.
@@ -53,7 +79,7 @@ impl Metastore {
         Some(contents)
     }
 
-    /// Replaces all entries of a file but its checksums.
+    /// Replaces the optimizer statistics of a file.
     pub(crate) fn set_statistics(&mut self, file: &str, entries: &[Entry]) -> Result<()> {
         self.commit_durably("record statistics", |tx| replace(tx, file, entries))
     }
@@ -75,8 +101,20 @@ pub(super) fn insert_statistics(tx: &Transaction<'_>, record: &FileRecord) -> ru
 
 fn replace(tx: &Transaction<'_>, file: &str, entries: &[Entry]) -> rusqlite::Result<()> {
     tx.execute_batch(TABLE)?;
-    tx.execute("DELETE FROM file_statistics WHERE file = ?1 AND name <> ?2", params![file, CHECKSUMS])?;
+    tx.execute(
+        "DELETE FROM file_statistics WHERE file = ?1 AND name NOT IN (?2, ?3)",
+        params![file, CHECKSUMS, KEY_FILTER],
+    )?;
     insert(tx, file, entries)
+}
+
+pub(super) fn insert_checksums(
+    tx: &Transaction<'_>,
+    file: &str,
+    sha256: &[u8; 32],
+    sums: &[u32],
+) -> rusqlite::Result<()> {
+    insert(tx, file, &[checksums_entry(sha256, sums)])
 }
 
 fn checksums_entry(sha256: &[u8; 32], sums: &[u32]) -> Entry {

@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use super::differences::{KnownVectors, raise_format};
 use super::read::WRITE_STATISTICS;
+use super::remote::RemoteRecord;
 use super::runs::insert_runs;
 use super::{FORMAT, Metastore, new_database, signed, unsigned};
 use crate::error::{Error, Result};
@@ -237,11 +238,13 @@ impl Metastore {
         in_memory: bool,
         manifest: &PartitionManifest,
         runs: &[(String, RunRecord)],
+        remote: &[RemoteRecord],
     ) -> Result<Option<Connection>> {
         // Pieces may have been linked from an older copy.
         let has_pieces = !in_memory && manifest.files.iter().any(|file| file.is_in_pieces(dir));
         new_database(dir, in_memory, "record a copy", |tx| {
             fill(tx, manifest, runs)?;
+            remote.iter().try_for_each(|file| file.insert(tx))?;
             if has_pieces { raise_format(tx) } else { Ok(()) }
         })
     }

@@ -5,7 +5,10 @@
 //!
 //! * `upload`: one file and its metadata
 //! * `unpublished`: files of writes that are still running
+//! * `evict`, `fill`: files that a journal has leave the disk and come back, without a cold tier
 
+pub(crate) mod evict;
+pub(crate) mod fill;
 pub(crate) mod unpublished;
 pub(crate) mod upload;
 
@@ -33,7 +36,7 @@ impl Partition {
     pub async fn offload(&self, file: Uuid) -> Result<bool> {
         let pin = self.pin(None)?;
         match (self.inner.cold_tier(), self.inner.known_file(file)) {
-            (Some(tier), Some(file)) if !file.in_tail && file.cold().is_none() => {
+            (Some(tier), Some(file)) if !file.in_tail && file.is_local() => {
                 match offload(&pin, &tier, &file).await {
                     // Its last version expired meanwhile.
                     Err(_) if self.inner.known_file(file.id).is_none() => Ok(false),
@@ -143,6 +146,11 @@ fn record(inner: &Inner, mut files: Vec<(Cold, Arc<DataFile>)>) -> Result<()> {
     let mut local = Vec::new();
     for (cold, file) in files {
         file.set_cold(cold);
+        if let Some(remote) = file.remote() {
+            file.set_remote(None);
+            // The next start removes it otherwise.
+            let _ = remote.close();
+        }
         local.push(file);
     }
     drop(metastore);

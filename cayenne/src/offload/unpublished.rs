@@ -25,7 +25,7 @@ impl Partition {
     pub(crate) fn limit_unpublished(&self, files: &[Arc<DataFile>]) -> Option<BoxFuture<'static, ()>> {
         let tier = self.inner.cold_tier()?;
         let mut added = 0;
-        for file in files.iter().filter(|file| !file.in_tail && file.cold().is_none()) {
+        for file in files.iter().filter(|file| !file.in_tail && file.is_local()) {
             tier.unpublished.lock().push_back((Arc::downgrade(&self.inner), Arc::downgrade(file)));
             added += file.summary.bytes;
         }

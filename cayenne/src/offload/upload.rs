@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
-use crate::file::checked::CheckedFile;
+use crate::file::checked::{BlockSums, CheckedFile};
 use crate::file::cold::{Cold, ColdObject, ColdSection, encode_entries};
 use crate::file::data_file::DataFile;
 use crate::file::file_set::CreatedFiles;
@@ -25,10 +25,11 @@ use crate::format::local_file::{self, LocalFile};
 use crate::keyed::reader::KeyReader;
 use crate::keys::bloom::BloomFilter;
 use crate::keys::cold::stored_hash;
-use crate::partition::Inner;
-use crate::partition::cold::ColdTier;
+use crate::partition::cold::{self, ColdTier};
 use crate::partition::pin::PinnedVersion;
+use crate::partition::remote::RemoteReader;
 use crate::partition::verify::verify_file;
+use crate::partition::{Inner, checksums};
 use crate::scan::reader::PinnedFile;
 use crate::scan::{ScanRequest, scan_files};
 use crate::state::VisibleFile;
@@ -48,7 +49,7 @@ pub(crate) struct Uploaded {
 pub(crate) async fn upload(pin: &PinnedVersion, tier: &ColdTier, file: &Arc<DataFile>) -> Result<Uploaded> {
     let inner = pin.inner();
     let entry = VisibleFile::new(file, 0, &pin.view().schema);
-    let checksums = checksums(pin, file).await?;
+    let checksums: Vec<u8> = checksums(pin, file).await?.iter().flat_map(|sum| sum.to_le_bytes()).collect();
     let keys = key_filter(pin, &entry).await?;
     let statistics = statistics(pin, &entry).await?;
     // Held from before the upload, so that no clean-up takes the objects for abandoned.
@@ -106,17 +107,24 @@ async fn join_pieces(pin: &PinnedVersion, file: &Arc<DataFile>) -> Result<(PathB
     pin.partition().blocking("copying a data file", join).await
 }
 
-async fn checksums(pin: &PinnedVersion, file: &Arc<DataFile>) -> Result<Vec<u8>> {
+/// The block checksums of a file, wherever it is.
+pub(super) async fn checksums(pin: &PinnedVersion, file: &Arc<DataFile>) -> Result<BlockSums> {
+    if let Some(cold) = file.cold() {
+        return cold::checksums(pin.inner(), file, cold).await.cloned().map_err(|e| e.into_error(pin.inner(), file));
+    }
+    if let Some(remote) = file.remote() {
+        return Ok(RemoteReader::open(pin.inner(), file, remote).await?.sums);
+    }
     let file = Arc::clone(file);
-    let read = move |inner: &Arc<Inner>| match CheckedFile::open(&file).and_then(|checked| checked.sums()) {
-        Ok(sums) => Ok(sums.iter().flat_map(|sum| sum.to_le_bytes()).collect::<Vec<u8>>()),
-        Err(source) => Err(verify_file(inner, &file).err().unwrap_or_else(|| Error::io("read", &file.path, source))),
+    let read = move |inner: &Arc<Inner>| {
+        let sums = CheckedFile::open(&file).and_then(|checked| checksums::load(inner, &checked));
+        sums.map_err(|source| verify_file(inner, &file).err().unwrap_or_else(|| Error::io("read", &file.path, source)))
     };
     pin.partition().blocking("reading checksums", read).await
 }
 
 /// Of all rows, deleted or not, so that it serves every version.
-async fn key_filter(pin: &PinnedVersion, entry: &VisibleFile) -> Result<Vec<u8>> {
+pub(super) async fn key_filter(pin: &PinnedVersion, entry: &VisibleFile) -> Result<Vec<u8>> {
     let Some(keyed) = pin.inner().unique_key() else { return Ok(Vec::new()) };
     let stored = &entry.file.summary;
     let room = SMALL_FILTER.max(stored.bytes / FILTER_SHARE);
@@ -131,7 +139,7 @@ async fn key_filter(pin: &PinnedVersion, entry: &VisibleFile) -> Result<Vec<u8>>
     Ok(filter.encode())
 }
 
-async fn statistics(pin: &PinnedVersion, entry: &VisibleFile) -> Result<Vec<u8>> {
+pub(super) async fn statistics(pin: &PinnedVersion, entry: &VisibleFile) -> Result<Vec<u8>> {
     let schema = &pin.view().schema;
     let columns = covered_columns(schema);
     if columns.is_empty() {

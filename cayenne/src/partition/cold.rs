@@ -115,14 +115,14 @@ impl Partition {
     pub fn superseded_files(&self) -> Vec<TierFile> {
         let state = self.inner.state.lock();
         let living: HashSet<Uuid> = state.living_files().map(|file| file.id).collect();
-        let on_disk = state.all_files().into_iter().filter(|file| !file.in_tail && file.cold().is_none());
+        let on_disk = state.all_files().into_iter().filter(|file| !file.in_tail && file.is_local());
         on_disk.filter(|file| !living.contains(&file.id)).map(|file| TierFile::of(&file)).collect()
     }
 
-    /// Bytes of the current version's data files that are not cold.
+    /// Bytes of the current version's data files that are neither cold nor remote.
     pub fn local_bytes(&self) -> u64 {
         let files = Arc::clone(&self.inner.state.lock().current().files);
-        files.iter().filter(|entry| entry.file.cold().is_none()).map(|entry| entry.file.summary.bytes).sum()
+        files.iter().filter(|entry| entry.file.is_local()).map(|entry| entry.file.summary.bytes).sum()
     }
 
     /// Reads the last block of each cold file of the current version, which finds missing and truncated objects without
@@ -158,6 +158,9 @@ impl Inner {
         if file.cold().is_some() {
             layout::remove_file(&layout::cold_metadata(&self.dir, file.id))?;
         }
+        if let Some(remote) = file.remote() {
+            remote.close()?;
+        }
         layout::remove_file(&file.path)
     }
 
@@ -190,7 +193,7 @@ pub(crate) async fn read(inner: &Inner, file: &DataFile, cold: &Cold, range: Ran
     if range.end > file.summary.bytes {
         return Err(ColdFailure::Corrupt(format!("byte {} is beyond its end", range.end)));
     }
-    let sums = cold.sums.get_or_try_init(|| block_sums(inner, file, cold)).await?;
+    let sums = checksums(inner, file, cold).await?;
     let first = range.start / BLOCK as u64;
     let blocks = first * BLOCK as u64..range.end.next_multiple_of(BLOCK as u64).min(file.summary.bytes);
     let is_intact = |bytes: &[u8]| {
@@ -198,6 +201,14 @@ pub(crate) async fn read(inner: &Inner, file: &DataFile, cold: &Cold, range: Ran
     };
     let bytes = read_checked(inner, &cold.object.data_key(), blocks.clone(), is_intact).await?;
     Ok(bytes.slice((range.start - blocks.start) as usize..(range.end - blocks.start) as usize))
+}
+
+pub(crate) async fn checksums<'a>(
+    inner: &Inner,
+    file: &DataFile,
+    cold: &'a Cold,
+) -> Result<&'a BlockSums, ColdFailure> {
+    cold.sums.get_or_try_init(|| block_sums(inner, file, cold)).await
 }
 
 async fn block_sums(inner: &Inner, file: &DataFile, cold: &Cold) -> Result<BlockSums, ColdFailure> {

@@ -239,11 +239,21 @@ impl Indexed {
         file.inherits_keys_of().is_some_and(|former| self.covered.remove(&former) && self.index.rename(former, file.id))
     }
 
-    /// The positions in the pinned version of the cold files whose keys the index does not have. A key that the index does
+    /// The positions in the pinned version of the cold and remote files whose keys the index does not have. A key that the index does
     /// not find may be in these.
     pub(crate) fn unread_cold(&self, pin: &PinnedVersion) -> Vec<usize> {
-        let is_unread = |file: &DataFile| file.cold().is_some() && self.index.number_of(file.id).is_none();
+        let is_unread = |file: &DataFile| file.was_ever_absent() && self.index.number_of(file.id).is_none();
         (0..pin.files().len()).filter(|at| is_unread(&pin.files()[*at].file)).collect()
+    }
+
+    /// Has the next cover read a file whose keys the index does not have. False if there is no need.
+    pub(crate) fn uncover_unread(&mut self, file: Uuid) -> bool {
+        let is_unread = self.index.number_of(file).is_none() && self.covered.remove(&file);
+        if is_unread {
+            self.generation = None;
+            self.cold.remove(file);
+        }
+        is_unread
     }
 
     /// Those of them that may hold one of these keys.

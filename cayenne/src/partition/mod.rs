@@ -2,11 +2,13 @@
 
 pub(crate) mod checksums;
 pub(crate) mod cold;
+pub(crate) mod disk_cache;
 pub(crate) mod garbage;
 pub(crate) mod index_usage;
 pub(crate) mod keyed;
 pub(crate) mod pin;
 pub(crate) mod read;
+pub(crate) mod remote;
 pub(crate) mod removal;
 pub(crate) mod tail;
 pub(crate) mod tuning;
@@ -79,6 +81,9 @@ pub(crate) struct Inner {
     /// The cold files whose objects have failed a reader's checksum.
     pub(crate) corrupt_cold: Mutex<BTreeSet<Uuid>>,
     pub(crate) cold_tier: Mutex<Option<Arc<cold::ColdTier>>>,
+    pub(crate) disk_cache: std::sync::OnceLock<Arc<disk_cache::DiskCache>>,
+    /// Uploads come with [metadata](Partition::stored_metadata).
+    pub(crate) describes_uploads: AtomicBool,
     /// Objects that a failed commit may have recorded.
     pub(crate) maybe_cold: Mutex<Vec<crate::file::cold::Cold>>,
     /// Called when files were replaced, with the metastore locked.
@@ -263,6 +268,8 @@ impl Partition {
                 damage: Mutex::default(),
                 corrupt_cold: Mutex::default(),
                 cold_tier: Mutex::default(),
+                describes_uploads: AtomicBool::new(false),
+                disk_cache: std::sync::OnceLock::new(),
                 maybe_cold: Mutex::default(),
                 on_replaced: std::sync::OnceLock::new(),
                 retired: AtomicBool::new(false),
@@ -275,6 +282,7 @@ impl Partition {
         if partition.inner.lock.is_some() {
             partition.inner.remove_orphans()?;
             partition.inner.remove_cold_orphans()?;
+            partition.inner.remove_cache_orphans()?;
         }
         Ok(partition)
     }
@@ -450,10 +458,12 @@ impl Inner {
         Error::FileMissing { place: Arc::clone(&self.place), file: file.to_owned() }
     }
 
-    /// Whether a file on disk is there in full; answers when it was changed last. A cold file passes.
+    /// Whether a file on disk is there in full; answers when it was changed last. A cold or remote file passes.
     pub(crate) fn check_length(&self, file: &DataFile) -> Result<Option<SystemTime>> {
+        // Before and after, since it may be filled or evicted in between.
+        let was_local = file.is_local();
         match local_file::metadata(&file.path) {
-            _ if file.cold().is_some() => Ok(None),
+            _ if !was_local || !file.is_local() => Ok(None),
             Ok((found, modified)) if found == file.summary.bytes => Ok(modified),
             Ok((found, _)) => Err(Error::FileLength {
                 place: Arc::clone(&self.place),

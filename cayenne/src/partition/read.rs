@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Partition;
+use super::remote::RemoteReader;
 use super::tail::TailReader;
 use super::verify::verify_file;
 use crate::file::checked::CheckedFile;
@@ -14,8 +15,17 @@ use crate::file::data_file::DataFile;
 
 /// Bytes of a data file of a partition.
 pub(crate) async fn read_file(partition: Partition, file: Arc<DataFile>, range: Range<u64>) -> io::Result<Bytes> {
-    // It may go cold at any time.
-    let local = read_local(partition.clone(), Arc::clone(&file), range.clone()).await;
+    let mut remote = file.remote();
+    let mut local = Err(io::ErrorKind::NotFound.into());
+    if remote.is_none() {
+        // It may go cold or be evicted at any time.
+        local = read_local(partition.clone(), Arc::clone(&file), range.clone()).await;
+        remote = file.remote().filter(|_| local.is_err());
+    }
+    if let Some(remote) = remote {
+        let reader = RemoteReader::open(&partition.inner, &file, remote).await.map_err(io::Error::other)?;
+        return Box::pin(reader.read(range)).await.map(|(bytes, _)| bytes).map_err(io::Error::other);
+    }
     let Some(cold) = file.cold().filter(|_| local.is_err()) else { return local };
     let read = super::cold::read(&partition.inner, &file, cold, range).await;
     read.map_err(|failure| io::Error::other(failure.into_error(&partition.inner, &file)))

@@ -121,9 +121,13 @@ fn still_known(inner: &Inner, file: &Arc<DataFile>) -> bool {
 
 /// Compares a file with its recorded length and SHA-256. Blocks.
 pub(crate) fn verify_file(inner: &Inner, file: &Arc<DataFile>) -> Result<u64> {
+    if file.remote().is_some() {
+        // What is known of its object stays.
+        return Ok(0);
+    }
     // A cold file is not downloaded. One that went cold during the check is not missing.
     let checked = if file.cold().is_some() { Ok(0) } else { check_file(inner, file) };
-    let checked = checked.or_else(|error| if file.cold().is_some() { Ok(0) } else { Err(error) });
+    let checked = checked.or_else(|error| if file.is_local() { Err(error) } else { Ok(0) });
     match &checked {
         Err(error) if error.is_damage() => {
             inner.damage.lock().insert(file.id);

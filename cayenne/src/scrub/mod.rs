@@ -22,6 +22,8 @@ use crate::format::hash::Sha256;
 use crate::format::local_file::LocalFile;
 use crate::lookup_index::run::{Place, Run};
 use crate::metastore::Metastore;
+use crate::partition::disk_cache::ReadPriority;
+use crate::partition::remote::RemoteReader;
 use crate::partition::{Inner, Partition, garbage};
 
 /// Bytes that are read between two pauses.
@@ -154,6 +156,8 @@ impl FileScrub<'_> {
             Ok(true) => self.partition.inner.clear_damage(self.file.id),
             // It was uploaded and removed meanwhile.
             Err(_) if self.file.cold().is_some() => return self.cold_object(faults).await,
+            // An outage says nothing about the file.
+            Err(Error::ColdUnavailable { .. }) => {}
             Err(error) => faults.push(fault(FaultPart::Data, error)?),
         }
         Ok(true)
@@ -190,7 +194,25 @@ impl FileScrub<'_> {
         Ok(true)
     }
 
+    /// Its object. Replicas share that, so only the primary downloads all of it.
+    async fn read_remote(&self, reader: &RemoteReader) -> Result<bool> {
+        let bytes = self.file.summary.bytes;
+        let first = if self.partition.inner.tuning().follows { reader.blocks_of(&(bytes - 1..bytes)).start } else { 0 };
+        for start in (first..bytes).step_by(STRIDE as usize) {
+            let end = bytes.min(start + STRIDE);
+            // A file that was filled meanwhile has just been verified.
+            if !self.admit(end - start).await || self.file.remote().is_none() {
+                return Ok(false);
+            }
+            reader.fetch(start..end, ReadPriority::Background).await?;
+        }
+        Ok(true)
+    }
+
     async fn read_data(&self) -> Result<bool> {
+        if let Some(remote) = self.file.remote() {
+            return self.read_remote(&RemoteReader::open(&self.partition.inner, &self.file, remote).await?).await;
+        }
         let bytes = self.file.summary.bytes;
         let mut hasher = Sha256::default();
         if self.file.in_tail {

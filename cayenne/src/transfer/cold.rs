@@ -92,7 +92,7 @@ async fn prepare(
             return Err(Error::AlreadyExists { path: dir });
         }
         layout::create_directory(&dir.join(layout::FILES))?;
-        let database = Metastore::prepare(&dir, true, &empty, &[])?;
+        let database = Metastore::prepare(&dir, true, &empty, &[], &[])?;
         Ok((lock, Partition::open_with(&dir, options, None, InMemory { database, ..InMemory::default() })?))
     })
     .await

@@ -32,6 +32,7 @@ use crate::format::layout::{PARTIAL, remove_partial};
 use crate::format::local_file::{self, LocalFile};
 use crate::format::sink::hash_file;
 use crate::manifest::partition::ManifestFile;
+use crate::metastore::RemoteRecord;
 use crate::partition::InMemory;
 
 /// The wait before a range is asked for again; it doubles each time.
@@ -82,6 +83,12 @@ impl Fetch<'_> {
             Ok(missing)
         })
         .await
+    }
+
+    /// Takes those out of `missing` that may stay in a store.
+    pub(super) async fn take_stored(&self, missing: &mut Vec<Arc<ManifestFile>>) -> Vec<RemoteRecord> {
+        let Some(remote) = self.source.remote() else { return Vec::new() };
+        remote.take_stored(missing, &self.options.progress).await
     }
 
     /// Fetches files, and gives their block checksums. Those that are complete stay if another one fails.

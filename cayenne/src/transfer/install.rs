@@ -91,6 +91,13 @@ pub struct InstallProgress {
 }
 
 impl InstallProgress {
+    /// Counts bytes that came after the installation.
+    #[doc(hidden)]
+    pub fn add(&self, bytes: u64) {
+        self.total_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.done_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
     /// Bytes of data files that are here.
     pub fn done_bytes(&self) -> u64 {
         self.done_bytes.load(Ordering::Relaxed)
@@ -124,7 +131,7 @@ impl Partition {
             let fetch = Fetch { dir: &dir, files: &manifest.files, place, source, options: install, alone: true };
             let (fetched, copy) = (fetch.fetch_into_memory(options.memory_pool.as_ref()).await?, manifest.clone());
             let open = move || {
-                let database = Metastore::prepare(&dir, true, &copy, &[])?;
+                let database = Metastore::prepare(&dir, true, &copy, &[], &[])?;
                 Self::open_with(&dir, options, None, InMemory { database, ..fetched })
             };
             return blocking(manifest, open).await;
@@ -154,7 +161,9 @@ impl Partition {
             options: install,
             alone: true,
         };
-        let missing = fetch.missing().await?;
+        let mut missing = fetch.missing().await?;
+        let stored = fetch.take_stored(&mut missing).await;
+        let cache = source.remote().map(|remote| Arc::clone(&remote.cache));
         options.disk.check_copy(&dir, &place, missing.iter().map(|file| file.bytes).sum())?;
         let prepare = async {
             let runs = super::runs::fetch(&dir, manifest, source.as_ref(), install).await;
@@ -163,7 +172,7 @@ impl Partition {
             blocking(manifest, move || {
                 let prepared = layout::create_directory(&dir)
                     .and_then(|()| layout::create_directory(&dir.join(layout::FILES)))
-                    .and_then(|()| Metastore::prepare(&dir, false, &copy, &runs));
+                    .and_then(|()| Metastore::prepare(&dir, false, &copy, &runs, &stored));
                 Ok((lock, prepared.map(drop)))
             })
             .await
@@ -178,6 +187,9 @@ impl Partition {
             Metastore::put_in_place(&dir)?;
             step(&options, Step::Installed)?;
             let partition = Self::open_locked(&dir, options, Some(lock))?;
+            if let Some(cache) = &cache {
+                partition.set_disk_cache(cache);
+            }
             // Otherwise the first read of each file would hash all of it again.
             let files = partition.inner.state.lock().all_files();
             for file in &files {

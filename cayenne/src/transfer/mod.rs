@@ -12,6 +12,7 @@
 //! * [`source`] – where the bytes of data files come from: another directory, a peer, an object store
 //! * `fetch` – data files into a directory: by ranges, verified, resumable
 //! * `runs` – secondary indexes, as far as they can be had
+//! * `remote` – files that stay in a store for now
 //! * `install` – the order of steps, so that a half-made copy is never opened
 //!
 //! * [`staged`] – the same for a staged write, which a replica stages too
@@ -26,6 +27,7 @@ mod cold;
 mod export;
 pub(crate) mod fetch;
 mod install;
+mod remote;
 mod repair;
 mod runs;
 pub mod source;
@@ -36,6 +38,8 @@ pub use crate::manifest::run::ManifestRun;
 pub use crate::manifest::staged::StagedManifest;
 pub use align::Alignment;
 pub use install::{InstallLimit, InstallOptions, InstallProgress};
+#[doc(hidden)]
+pub use remote::RemoteSource;
 pub use repair::Repair;
 pub use source::FileSource;
 pub use staged::StagedFiles;

@@ -25,6 +25,7 @@ use crate::format::encoding::{Blob, Checksum};
 use crate::format::{layout, local_file};
 use crate::manifest::partition::ManifestFile;
 use crate::metastore::Metastore;
+use crate::offload::fill::make_local;
 use crate::partition::read::read_file;
 use crate::partition::{Inner, Partition};
 use crate::scrub::cold::probe;
@@ -161,8 +162,13 @@ fn replace(inner: &Inner, scratch: &Path, id: Uuid) -> Result<()> {
         metastore.rewrite_tail_file(&file.name, &content)?;
     } else {
         move_into_place(scratch, &inner.dir, id)?;
-        drop(metastore);
-        sync_files(&inner.dir)?;
+        if file.is_local() {
+            drop(metastore);
+            sync_files(&inner.dir)?;
+        } else {
+            sync_files(&inner.dir)?;
+            make_local(inner, &mut metastore, &file)?;
+        }
     }
     inner.clear_damage(id);
     Ok(())
@@ -221,7 +227,7 @@ impl Partition {
     /// [`io::ErrorKind::NotFound`] if the partition has no such file; [`io::ErrorKind::InvalidData`] if it should have.
     pub async fn read_for_repair(&self, id: Uuid, range: Range<u64>) -> io::Result<Bytes> {
         match self.inner.known_file(id) {
-            Some(file) if file.in_tail || file.cold().is_some() => {
+            Some(file) if file.in_tail || !file.is_local() => {
                 read_file(self.clone(), file, range).await.map_err(as_corrupt)
             }
             Some(_) => Self::read_closed_for_repair(self.dir(), id, range).await,

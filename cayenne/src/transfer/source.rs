@@ -32,9 +32,15 @@ pub trait FileSource: Debug + Send + Sync {
         Err(io::ErrorKind::NotFound.into())
     }
 
-    /// Whether the source has the file in its cold tier by now, and so not in its directory.
+    /// Whether the source has the file only in a store by now, and so not in its directory.
     fn is_cold(&self, _file: &ManifestFile) -> bool {
         false
+    }
+
+    /// Where a copy may leave large files instead of fetching them.
+    #[doc(hidden)]
+    fn remote(&self) -> Option<&super::RemoteSource> {
+        None
     }
 }
 
@@ -55,7 +61,7 @@ impl FileSource for PinnedVersion {
     }
 
     fn is_cold(&self, file: &ManifestFile) -> bool {
-        self.files().iter().any(|known| known.file.id == file.id && known.file.cold().is_some())
+        self.files().iter().any(|known| known.file.id == file.id && !known.file.is_local())
     }
 }
 

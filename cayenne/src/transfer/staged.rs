@@ -22,6 +22,7 @@ use crate::failpoint::Step;
 use crate::file::data_file::DataFile;
 use crate::file::file_set::{CreatedFiles, FinishedFiles};
 use crate::file::record::{FileRecord, Storage};
+use crate::file::remote::Remote;
 use crate::format::deletion_vector::DeletionVector;
 use crate::format::encoding::Blob;
 use crate::format::ipc::decode_schema;
@@ -59,7 +60,7 @@ impl FileSource for StagedFiles {
     }
 
     fn is_cold(&self, file: &ManifestFile) -> bool {
-        self.files.get(&file.id).is_some_and(|known| known.cold().is_some())
+        self.files.get(&file.id).is_some_and(|known| !known.is_local())
     }
 }
 
@@ -116,13 +117,23 @@ impl Partition {
         if !manifest.files.is_empty() {
             inner.check_space()?;
         }
-        let (staged, records) = self.staged_of(manifest)?;
+        let (staged, mut records) = self.staged_of(manifest)?;
         let names = records.iter().map(|record| record.path.clone()).collect();
         // From here on they go with whatever ends this early.
         let created = CreatedFiles::of(&inner.context, names);
         let place = Arc::clone(&inner.place);
         let fetch = Fetch { dir: &inner.dir, files: &manifest.files, place, source, options, alone: false };
-        let missing = fetch.missing().await?;
+        let mut missing = fetch.missing().await?;
+        for stored in fetch.take_stored(&mut missing).await {
+            let mut own = records.iter_mut().zip(&staged.files);
+            if let Some((record, file)) = own.find(|(record, _)| record.path == stored.path) {
+                file.set_remote(Some(Arc::new(Remote::new(&inner.dir, file.id, stored.folder.clone()))));
+                (record.storage, record.sums) = (Storage::Remote(Box::new(stored.folder)), Some(stored.sums));
+            }
+        }
+        if let Some(remote) = fetch.source.remote() {
+            self.set_disk_cache(&remote.cache);
+        }
         // A follower leaves uploads to its primary.
         if inner.cold_tier().is_some() && !inner.tuning().follows {
             for file in missing {

@@ -34,6 +34,7 @@ mod moved_rows;
 mod point_lookup;
 mod pool;
 mod query;
+mod remote;
 mod removal;
 mod repeats;
 mod replicas;

@@ -61,6 +61,10 @@ pub struct Args {
     /// default a twentieth of the disk, at most 1GiB
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     disk_reserve: Option<u64>,
+    /// Disk space for the data files of tables with a journal; what exceeds it is evicted and read from the object store. By
+    /// default files are evicted only when the disk is nearly full
+    #[arg(long, value_name = "SIZE", value_parser = bytes, env = "ANCHO_DISK_CACHE")]
+    disk_cache: Option<u64>,
     /// Bytes per second that copies of partitions from other executors and from the object store may take, all together; no limit by default
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     copy_rate: Option<u64>,
@@ -129,6 +133,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     options.zone = args.zone;
     let handle = Executor::start(options).await?;
     handle.configure_scrub(args.scrub.options());
+    handle.limit_disk_cache(args.disk_cache);
     let scheme = tls_flags::scheme(Port::Metrics);
     let metrics = handle.metrics_address().map(|at| format!(", metrics {scheme}://{at}/metrics")).unwrap_or_default();
     let line = format!("executor ready: {} at {}{metrics}", handle.id(), handle.url());

@@ -13,7 +13,10 @@ use ancho_common::{
     plan::channels::Channels,
 };
 use backon::{BackoffBuilder, ExponentialBuilder};
-use cayenne::{InstallLimit, InstallOptions, InstallProgress, Partition, PartitionOptions};
+use cayenne::{
+    DiskCache, InstallLimit, InstallOptions, InstallProgress, Partition, PartitionOptions, StoreFolder,
+    transfer::RemoteSource,
+};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -60,6 +63,16 @@ pub struct CopyWanted {
     pub in_memory: Option<u64>,
 }
 
+/// A [`CopyWanted`], and how it is made.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct CopyOrder {
+    pub(crate) copy: CopyWanted,
+    /// The journal in which large files may stay.
+    pub(crate) journal: Option<StoreFolder>,
+    /// It is ready before it has the files that its source reads.
+    pub(crate) is_urgent: bool,
+}
+
 /// How far a copy is.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CopyReport {
@@ -95,6 +108,7 @@ struct Inner {
     options: PartitionOptions,
     channels: Channels,
     throttle: Arc<Throttle>,
+    disk_cache: Arc<DiskCache>,
     bulk: Semaphore,
     catching_up: Semaphore,
     memory: InstallLimit,
@@ -105,7 +119,7 @@ struct Inner {
 
 #[derive(Debug)]
 struct Running {
-    wanted: watch::Sender<CopyWanted>,
+    wanted: watch::Sender<CopyOrder>,
     state: Arc<Mutex<Progress>>,
     task: AbortOnDropHandle<()>,
 }
@@ -117,19 +131,28 @@ struct Progress {
     round: Arc<InstallProgress>,
     fetched: u64,
     fault: String,
+    /// The store has failed it, so all files come from the source.
+    avoids_store: bool,
 }
 
 impl Copies {
-    /// Copies in `dir`, of partitions whose place is in `partitions`, at most `rate` bytes a second.
+    /// Copies in `dir`, of partitions whose place is in `partitions`.
     #[must_use]
-    pub(crate) fn new(dir: PathBuf, partitions: PathBuf, options: PartitionOptions, rate: Option<u64>) -> Self {
+    pub(crate) fn new(
+        dir: PathBuf,
+        partitions: PathBuf,
+        options: PartitionOptions,
+        throttle: Arc<Throttle>,
+        disk_cache: Arc<DiskCache>,
+    ) -> Self {
         let inner = Inner {
             shelf: Shelf::new(dir),
             in_memory: Mutex::default(),
             partitions,
             options,
             channels: Channels::default(),
-            throttle: Arc::new(Throttle::new(rate)),
+            throttle,
+            disk_cache,
             bulk: Semaphore::new(AT_ONCE),
             catching_up: Semaphore::new(CATCHING_UP),
             memory: InstallLimit::bytes(IN_MEMORY),
@@ -140,7 +163,7 @@ impl Copies {
     }
 
     /// Copies these partitions from now on, and no others. What there is of others goes, but for those in `keep`.
-    pub(crate) async fn follow(&self, wanted: BTreeMap<PartitionId, CopyWanted>, keep: BTreeSet<PartitionId>) {
+    pub(crate) async fn follow(&self, wanted: BTreeMap<PartitionId, CopyOrder>, keep: BTreeSet<PartitionId>) {
         let dropped: Vec<Running> = {
             let mut running = self.inner.running.lock();
             let gone: Vec<PartitionId> = running.keys().filter(|id| !wanted.contains_key(*id)).copied().collect();
@@ -255,7 +278,7 @@ impl Copies {
                 let state = running.state.lock();
                 CopyReport {
                     partition: *id,
-                    epoch: running.wanted.borrow().epoch,
+                    epoch: running.wanted.borrow().copy.epoch,
                     version: state.whole.as_ref().map(|copy| copy.version),
                     rounds: state.rounds,
                     bytes: (state.round.done_bytes(), state.round.total_bytes()),
@@ -283,7 +306,7 @@ impl Copies {
         self.inner.running.lock().clear();
     }
 
-    fn start(&self, id: PartitionId, wanted: CopyWanted) -> Running {
+    fn start(&self, id: PartitionId, wanted: CopyOrder) -> Running {
         let (wanted, receiver) = watch::channel(wanted);
         let state = Arc::new(Mutex::new(Progress::default()));
         // The task must not keep the copies, and with them itself, alive.
@@ -295,12 +318,12 @@ impl Copies {
 async fn run(
     inner: std::sync::Weak<Inner>,
     id: PartitionId,
-    mut wanted: watch::Receiver<CopyWanted>,
+    mut wanted: watch::Receiver<CopyOrder>,
     state: Arc<Mutex<Progress>>,
 ) {
     let mut pauses = PAUSES.build();
     loop {
-        let now = wanted.borrow_and_update().clone();
+        let now = wanted.borrow_and_update().copy.clone();
         let has = state.lock().whole.as_ref().map(|copy| copy.version);
         if has.is_some_and(|version| version >= now.version) {
             if wanted.changed().await.is_err() {
@@ -309,7 +332,7 @@ async fn run(
             continue;
         }
         let Some(inner) = inner.upgrade() else { return };
-        let outcome = inner.round(id, &now, &state).await;
+        let outcome = inner.round(id, &wanted, &state).await;
         let failed = outcome.is_err();
         {
             let mut state = state.lock();
@@ -351,8 +374,41 @@ impl Inner {
         self.changes.send_modify(|n| *n += 1);
     }
 
+    /// Fills the files that the source has read lately, or all if it does not say, unless the copy is or becomes urgent.
+    async fn warm(
+        &self,
+        copy: &Partition,
+        mut order: watch::Receiver<CopyOrder>,
+        progress: &InstallProgress,
+    ) -> cayenne::Result<()> {
+        if copy.remote_bytes() == 0 {
+            return Ok(());
+        }
+        let (url, id) = (order.borrow().copy.url.clone(), PartitionId(copy.identity().partition_id));
+        let warm = async {
+            let hot = Peer::hot_files(&self.channels, &url, id).await.unwrap_or_else(|_| copy.evictable_files());
+            copy.warm(&hot, &|bytes| progress.add(bytes)).await
+        };
+        let urgent = async { drop(order.wait_for(|order| order.is_urgent).await) };
+        let warmed = tokio::select! {
+            biased;
+            () = urgent => Ok(()),
+            warmed = warm => warmed,
+        };
+        // A fill that was cancelled may still have it open.
+        let copy = copy.clone();
+        let _ = tokio::task::spawn_blocking(move || copy.close()).await;
+        warmed
+    }
+
     /// Fetches the source's newest version, of which files that are here are not fetched again.
-    async fn round(&self, id: PartitionId, wanted: &CopyWanted, state: &Mutex<Progress>) -> Result<WholeCopy> {
+    async fn round(
+        &self,
+        id: PartitionId,
+        order: &watch::Receiver<CopyOrder>,
+        state: &Mutex<Progress>,
+    ) -> Result<WholeCopy> {
+        let CopyOrder { copy: wanted, journal, .. } = &order.borrow().clone();
         let (whole, older) = self.shelf.newest(id);
         if let Some(whole) = whole.clone().filter(|copy| copy.version >= wanted.version) {
             // Of an earlier start of the process.
@@ -360,13 +416,15 @@ impl Inner {
         }
         let turns = if whole.is_some() { &self.catching_up } else { &self.bulk };
         let _turn = turns.acquire().await.map_err(|e| Error::internal(e.to_string()))?;
-        let (manifest, peer) = Peer::export(&self.channels, &self.throttle, id, wanted).await?;
+        let (manifest, mut peer) = Peer::export(&self.channels, &self.throttle, id, wanted).await?;
         let version = manifest.version;
         let dir = self.shelf.of_version(id, version);
         if !is_whole(&dir) {
             let held = self.partitions.join(id.to_string());
             let progress = Arc::new(InstallProgress::default());
             state.lock().round = Arc::clone(&progress);
+            let journal = journal.clone().filter(|_| !state.lock().avoids_store);
+            peer.remote = journal.map(|folder| RemoteSource { cache: Arc::clone(&self.disk_cache), folder });
             let peer = Arc::new(peer);
             let install = InstallOptions {
                 older_copy: older.filter(|older| *older != dir).or_else(|| is_whole(&held).then_some(held)),
@@ -380,6 +438,14 @@ impl Inner {
             let copy = installed.map_err(|e| from_storage(&format!("copying partition id {id}"), e))?;
             if wanted.in_memory.is_some() {
                 self.in_memory.lock().insert(id, copy);
+            } else if let Err(error) = self.warm(&copy, order.clone(), &install.progress).await {
+                state.lock().avoids_store = true;
+                let discarded = tokio::task::spawn_blocking(move || std::fs::remove_dir_all(dir));
+                discarded
+                    .await
+                    .unwrap_or_else(|e| Err(e.into()))
+                    .map_err(|e| Error::internal(format!("removing a copy: {e}")))?;
+                return Err(from_storage(&format!("warming partition id {id}"), error));
             }
         }
         state.lock().rounds += 1;

@@ -9,6 +9,7 @@ mod shelf;
 
 pub use self::copies::{Copies, CopyReport, CopyWanted};
 pub(crate) use self::{
+    copies::CopyOrder,
     peer::{MAX_RANGE, Peer, Throttle},
     shelf::put_in_place,
 };

@@ -12,12 +12,14 @@ use std::{
 use ancho_common::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
+    node_calls::{self, decode, encode},
     plan::channels::Channels,
+    snapshot::HOT_FILES_CALL,
 };
 use ancho_macros::async_trait;
 use ancho_proto::v1::{CompareRequest, ExportRequest, FollowedFiles, ReadRequest, transfer_client::TransferClient};
 use bytes::Bytes;
-use cayenne::{FileSource, ManifestFile, ManifestRun, PartitionManifest};
+use cayenne::{FileSource, ManifestFile, ManifestRun, PartitionManifest, transfer::RemoteSource};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, transport::Channel};
@@ -38,6 +40,8 @@ pub(crate) struct Peer {
     /// Of copies of whole partitions.
     throttle: Option<Arc<Throttle>>,
     fetched: AtomicU64,
+    /// Where a copy may leave files instead of fetching them from it.
+    pub(super) remote: Option<RemoteSource>,
 }
 
 impl Peer {
@@ -77,7 +81,7 @@ impl Peer {
             json.extend_from_slice(&piece.manifest);
             export_id = piece.export_id;
         }
-        Ok((json, Self { client, export_id, throttle: None, fetched: AtomicU64::new(0) }))
+        Ok((json, Self { client, export_id, throttle: None, fetched: AtomicU64::new(0), remote: None }))
     }
 
     /// Asks which of these partitions have other files there. Of a release that cannot tell, all of them.
@@ -94,6 +98,11 @@ impl Peer {
         }
     }
 
+    /// Asks an owner which files it has read lately.
+    pub(super) async fn hot_files(channels: &Channels, url: &str, partition: PartitionId) -> Result<Vec<uuid::Uuid>> {
+        decode(&node_calls::call(channels.get(url)?, HOT_FILES_CALL, encode(&partition)?, PATIENCE).await?)
+    }
+
     /// Bytes that came.
     pub(super) fn fetched(&self) -> u64 {
         self.fetched.load(Ordering::Relaxed)
@@ -108,6 +117,10 @@ impl FileSource for Peer {
 
     async fn read_run(&self, run: &ManifestRun, range: Range<u64>) -> io::Result<Bytes> {
         self.read_named(run.name(), range).await
+    }
+
+    fn remote(&self) -> Option<&RemoteSource> {
+        self.remote.as_ref()
     }
 }
 

@@ -10,10 +10,12 @@ use tracing::info;
 use uuid::Uuid;
 
 use super::{
-    Assignment, Duty, PartitionHost, Wanted, open, publish,
+    Assignment, Duty, PartitionHost, Wanted,
+    disk_cache::journal_folder,
+    open, publish,
     slot::{Slot, Store},
 };
-use crate::fetch::{CopyWanted, put_in_place};
+use crate::fetch::{CopyOrder, put_in_place};
 
 impl PartitionHost {
     /// What is to be copied of these partitions: those of other executors, and own ones that are not here yet. Also those
@@ -21,7 +23,7 @@ impl PartitionHost {
     pub(super) fn copies_for<'a>(
         &self,
         entries: impl Iterator<Item = (&'a PartitionId, &'a Wanted)>,
-    ) -> (BTreeMap<PartitionId, CopyWanted>, BTreeSet<PartitionId>) {
+    ) -> (BTreeMap<PartitionId, CopyOrder>, BTreeSet<PartitionId>) {
         let (mut wanted, mut keep) = (BTreeMap::new(), BTreeSet::new());
         for (id, entry) in entries {
             let Ok(assignment) = &entry.assignment else {
@@ -31,12 +33,12 @@ impl PartitionHost {
             let here = self.slot(*id).map(|slot| slot.store());
             let needed = assignment.source.as_ref().map_or(0, |source| source.version);
             match (assignment.duty, here) {
-                (Duty::Copy, _) => wanted.extend(assignment.to_copy().map(|copy| (*id, copy))),
+                (Duty::Copy, _) => wanted.extend(self.order_of(assignment).map(|copy| (*id, copy))),
                 (Duty::Hold, Some(Store::Open(partition))) if partition.version() >= needed => {
                     keep.insert(*id);
                 }
                 (Duty::Hold, _) => {
-                    wanted.extend(assignment.to_copy().map(|copy| (*id, copy)));
+                    wanted.extend(self.order_of(assignment).map(|copy| (*id, copy)));
                     // One that is whole is about to take its place.
                     keep.insert(*id);
                 }
@@ -44,6 +46,13 @@ impl PartitionHost {
             }
         }
         (wanted, keep)
+    }
+
+    fn order_of(&self, assignment: &Assignment) -> Option<CopyOrder> {
+        let copy = assignment.to_copy()?;
+        let journal = journal_folder(assignment).filter(|_| self.may_open_early(assignment));
+        // Nobody serves a partition that is its own already.
+        Some(CopyOrder { copy, journal, is_urgent: assignment.is_urgent() || assignment.duty == Duty::Hold })
     }
 
     /// Puts a copy in the place of a partition that has just become this executor's. To be called with the slot's work lock
@@ -115,6 +124,7 @@ impl PartitionHost {
         .map_err(|e| Error::internal(format!("{}: opening a copy failed: {e}", assignment.place())))?;
         slot.set_store(opened?);
         self.copies.taken(slot.id);
+        self.disk_cache.changed.notify_one();
         info!(place = %assignment.place(), version, "a copy became the partition");
         Ok(())
     }

@@ -5,6 +5,7 @@
 //! * `adopt` – a copy takes its place
 //! * `aggregates` – scans of maintained aggregates
 //! * `cold` – old files go to the cold tier
+//! * `disk_cache` – files that the object store has are filled and evicted
 //! * `columns` – columns here and those of the table
 //! * `follow` – a follower stages the primary's writes and takes over its files
 //! * `holds` – versions that long statements pin, and writes that their scheduler abandoned
@@ -38,6 +39,7 @@ mod cold;
 mod columns;
 mod damage;
 mod deferred_scan;
+mod disk_cache;
 mod follow;
 mod holds;
 mod index_metrics;
@@ -192,6 +194,7 @@ pub struct PartitionHost {
     options: HostOptions,
     settings: table_settings::KnownSettings,
     cold_tiers: cold::ColdTiers,
+    disk_cache: disk_cache::CacheState,
     storage: crate::storage_class::StorageClass,
     lease: Arc<Lease>,
     cluster: Arc<crate::cluster::KnownCluster>,

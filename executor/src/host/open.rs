@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
-    fetch::Copies,
+    fetch::{Copies, Throttle},
     identity::DataDir,
     lease::Lease,
     snapshots::Snapshots,
@@ -76,9 +76,11 @@ impl PartitionHost {
             .collect()
             .await;
         info!(partitions = slots.len(), dir = %dir.display(), ?storage, "partitions on disk");
-        let copies =
-            Copies::new(data_dir.path().join("copies"), dir.clone(), options.partitions.clone(), options.copy_rate);
-        let snapshots = Arc::new(Snapshots::new(data_dir.path().join("snapshots"), options.restore, copies.throttle()));
+        let throttle = Arc::new(Throttle::new(options.copy_rate));
+        let snapshots =
+            Arc::new(Snapshots::new(data_dir.path().join("snapshots"), options.restore, Arc::clone(&throttle)));
+        let (shelf, disk_cache) = (data_dir.path().join("copies"), Arc::clone(&snapshots.disk_cache));
+        let copies = Copies::new(shelf, dir.clone(), options.partitions.clone(), throttle, disk_cache);
         Ok(Arc::new(Self {
             executor_id: data_dir.executor_id(),
             dir,
@@ -87,6 +89,7 @@ impl PartitionHost {
             options,
             settings: Default::default(),
             cold_tiers: Default::default(),
+            disk_cache: Default::default(),
             storage,
             lease,
             cluster: Arc::default(),

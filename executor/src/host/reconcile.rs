@@ -222,7 +222,7 @@ impl PartitionHost {
         let _work = slot.work.lock().await;
         slot.assign(assignment.clone());
         if assignment.duty == Duty::Leave {
-            self.attach_cold_tier(&slot.partition()?, &assignment);
+            self.attach_stores(&slot.partition()?, &assignment);
             return self.hold_on(slot).await;
         }
         self.adopt_copy(slot, &assignment).await?;
@@ -242,7 +242,7 @@ impl PartitionHost {
             partition.retire();
             partition = self.create(slot, &assignment).await?;
         }
-        self.attach_cold_tier(&partition, &assignment);
+        self.attach_stores(&partition, &assignment);
         if let Some(newest) = publish::advance(slot, &partition, slot.committed(), None).await? {
             self.note_written(&partition);
             newest.sync_later();

@@ -49,6 +49,9 @@ impl PartitionHost {
         }
         tracing::warn!(%reason, "a partition is restored from the object store");
         if let Store::Open(partition) = slot.store() {
+            if partition.has_corrupt_remote_file() {
+                self.disk_cache.distrusted.lock().insert(slot.id);
+            }
             self.leave_alone(&partition).await;
             let (dir, aside) = (slot.dir.clone(), self.aside_of(slot));
             let closed = tokio::task::spawn_blocking(move || {
@@ -95,6 +98,7 @@ impl PartitionHost {
             aside: self.aside_of(slot),
             options: self.options.partitions.clone(),
             cold_tier: self.cold_tier(assignment.table_id),
+            opens_early: self.may_open_early(assignment),
         };
         let (host, hindered) = (Arc::downgrade(self), Arc::clone(slot));
         let tell = move |hindrance: Error| {
@@ -115,6 +119,7 @@ impl PartitionHost {
                 restored.set_store(Store::Open(partition));
             }
             host.try_again(&restored).await;
+            host.disk_cache.changed.notify_one();
             // Last, since it ends this very task.
             host.snapshots.running.lock().remove(&restored.id);
         });

@@ -83,17 +83,21 @@ impl ScanHost for PartitionHost {
     }
 
     async fn read_snapshot(&self, request: StoredScan, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        self.snapshots.read_stored(request, Vec::new(), self.partition_options(), context).await
+        self.read_stored(request, None, Vec::new(), context).await
     }
 
-    async fn read_journal(
+    async fn read_stored(
         &self,
-        request: StoredScan,
-        journal: ancho_proto::v1::PartitionSnapshot,
+        mut request: StoredScan,
+        journal: Option<ancho_proto::v1::PartitionSnapshot>,
+        predicates: Vec<Arc<dyn datafusion::physical_expr::PhysicalExpr>>,
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
-        let request = StoredScan { location: journal.location, folder: journal.folder, ..request };
-        self.snapshots.read_stored(request, journal.journal, self.partition_options(), context).await
+        let mut entries = Vec::new();
+        if let Some(journal) = journal {
+            (request.location, request.folder, entries) = (journal.location, journal.folder, journal.journal);
+        }
+        self.snapshots.read_stored(request, entries, predicates, self.partition_options(), context).await
     }
 
     fn small_tables(&self) -> Option<&SmallTableCache> {

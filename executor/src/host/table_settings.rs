@@ -75,6 +75,9 @@ impl KnownSettings {
         let options = self.options(table);
         partition.set_delta_encoding(delta_encoding(&options));
         partition.set_vacuum(vacuum(&options));
+        if version >= ClusterVersion::V4 {
+            partition.describe_uploads();
+        }
         // Before that version, the option that turns it off is refused.
         let reorders = options.reorders && version >= ClusterVersion::V4;
         partition.set_reordering(reorders, options.sort_is_inferred && options.cluster_by.is_empty());

@@ -49,7 +49,7 @@ impl PartitionHost {
         let (uploaded_files, data_bytes) = (missing.len() as u64, missing.iter().map(|file| file.bytes).sum::<u64>());
         drop(comparing);
         let _one = self.snapshots().upload_turn(data_bytes).await?;
-        if let Err(error) = upload_files((&store, &request.folder), (&pin, &dir), &missing).await {
+        if let Err(error) = upload_files((&store, &request.folder), (&pin, &pin.partition()), &missing).await {
             if error.kind == ErrorKind::Corrupt {
                 self.verify(&[partition]).await?;
             }

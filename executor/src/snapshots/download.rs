@@ -1,4 +1,4 @@
-//! A temporary whole copy of a file that is cold or in pieces. Snapshots and journals have their own copies, so that no clean-up
+//! A temporary whole copy of a file that is cold, remote or in pieces. Snapshots and journals have their own copies, so that no clean-up
 //! depends on another.
 use std::{
     fs::{self, File},

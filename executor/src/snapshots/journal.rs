@@ -213,7 +213,7 @@ impl Uploader {
     }
 
     async fn put_files(&self, source: &dyn FileSource, files: Vec<&ManifestFile>) -> Result<()> {
-        upload_files((&self.store, &self.folder), (source, self.partition.dir()), &files).await?;
+        upload_files((&self.store, &self.folder), (source, &self.partition), &files).await?;
         self.known(|known| known.add_objects(files.iter().map(|file| file.id)));
         metrics::counter!(metric::JOURNAL_BYTES).increment(files.iter().map(|file| file.bytes).sum());
         Ok(())

@@ -3,7 +3,7 @@
 //! * `upload` – a partition at a version becomes a manifest and data files in the store
 //! * `download` – a cold file passes through the disk on its way there
 //! * `journal` – each write goes there before its commit, where the table promises that; `replay`: and comes back
-//! * `source` – data files of a store, for an installation
+//! * `stores` – the open stores, and reads of remote files; `source`: the files of one, for an installation
 //! * `restore` – the installation of a partition whose rows are not on this disk; `turns`: in which order
 //! * `read` – the rows of a snapshot for a statement; `stored`: whether they are what it says
 mod download;
@@ -13,11 +13,12 @@ mod replay;
 mod restore;
 mod source;
 mod stored;
+mod stores;
 mod turns;
 mod upload;
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, HashSet},
     path::PathBuf,
     sync::Arc,
 };
@@ -25,19 +26,20 @@ use std::{
 use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
-    snapshot::{SnapshotLocation, SnapshotStore, StoredObject},
+    snapshot::{SnapshotStore, StoredObject},
 };
 use ancho_proto::v1 as proto;
-use cayenne::{InstallLimit, InstallOptions};
+use cayenne::{DiskCache, InstallLimit, InstallOptions, StoreFolder, transfer::RemoteSource};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub(crate) use self::{
     journal::{Journal, Uploader},
     restore::{Restore, Wanted, newest_version},
-    upload::{arrived, files_of, objects_of, upload_files, upload_runs},
+    stores::as_io,
+    upload::{arrived, files_of, objects_of, upload_files, upload_missing_metadata, upload_runs},
 };
-use self::{source::StoredFiles, turns::Turns};
+use self::{source::StoredFiles, stores::Stores, turns::Turns};
 use crate::{fetch::Throttle, options::RestoreLimits};
 
 /// Partitions that are uploaded at a time. Small ones mostly wait for the store's answers.
@@ -52,13 +54,13 @@ const READS: usize = 4;
 /// What uploads and restores of an executor share.
 #[derive(Debug)]
 pub(crate) struct Snapshots {
-    /// Opened stores, by what was said of them.
-    stores: Mutex<HashMap<String, SnapshotStore>>,
+    stores: Arc<Stores>,
+    /// Of the partitions that are held and copied.
+    pub(crate) disk_cache: Arc<DiskCache>,
     /// Separate, so that a bulk load does not hold up the journals of other tables.
     small_uploads: Semaphore,
     large_uploads: Semaphore,
     turns: Turns,
-    throttle: Arc<Throttle>,
     /// Keys of manifests that could not be restored.
     damaged: Mutex<HashSet<String>>,
     reads: Arc<Semaphore>,
@@ -73,14 +75,15 @@ impl Snapshots {
     /// Partitions that statements read go below `scratch`; what is left there is removed.
     pub(crate) fn new(scratch: PathBuf, limits: RestoreLimits, throttle: Arc<Throttle>) -> Self {
         read::fresh(&scratch);
+        let stores = Stores::new(throttle);
         Self {
             reads: Arc::new(Semaphore::new(READS)),
             scratch,
-            stores: Mutex::default(),
+            disk_cache: DiskCache::new(Arc::clone(&stores) as _),
+            stores,
             small_uploads: Semaphore::new(SMALL_UPLOADS),
             large_uploads: Semaphore::new(LARGE_UPLOADS),
             turns: Turns::new(limits.partitions),
-            throttle,
             damaged: Mutex::default(),
             memory: InstallLimit::bytes(limits.memory_bytes),
             running: Mutex::default(),
@@ -107,13 +110,20 @@ impl Snapshots {
         InstallOptions { limit: Some(self.memory.clone()), ..InstallOptions::default() }
     }
 
-    /// The data files in a folder of a store.
-    fn files(&self, location: &str, folder: &str) -> Result<Arc<StoredFiles>> {
+    /// The data files in a folder of a store. With a `cache`, an installation leaves the large ones there.
+    fn files_through(&self, location: &str, folder: &str, cache: Option<&Arc<DiskCache>>) -> Result<Arc<StoredFiles>> {
+        let at = StoreFolder { location: location.to_owned(), folder: folder.to_owned() };
         Ok(Arc::new(StoredFiles {
             store: self.store(location)?,
             folder: folder.to_owned(),
-            throttle: Arc::clone(&self.throttle),
+            throttle: Arc::clone(&self.stores.throttle),
+            remote: cache.map(|cache| RemoteSource { cache: Arc::clone(cache), folder: at }),
         }))
+    }
+
+    /// The same, to be fetched whole.
+    fn files(&self, location: &str, folder: &str) -> Result<Arc<StoredFiles>> {
+        self.files_through(location, folder, None)
     }
 
     /// The same, for the repair of a file.
@@ -123,13 +133,6 @@ impl Snapshots {
 
     /// The store that a JSON text names.
     pub(crate) fn store(&self, location: &str) -> Result<SnapshotStore> {
-        if let Some(store) = self.stores.lock().get(location) {
-            return Ok(store.clone());
-        }
-        let parsed: SnapshotLocation = serde_json::from_str(location)
-            .map_err(|e| Error::unsupported(format!("a location of snapshots cannot be read by this release: {e}")))?;
-        let store = parsed.open()?;
-        self.stores.lock().insert(location.to_owned(), store.clone());
-        Ok(store)
+        self.stores.get(location)
     }
 }

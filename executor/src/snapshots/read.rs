@@ -1,5 +1,5 @@
-//! The rows of a partition of a snapshot, for a statement: the partition is installed in a directory of its own, so that each
-//! file is checked before a row of it comes out, and goes with the last row.
+//! The rows of a partition of a snapshot or a journal, for a statement. The partition is installed in a directory of its own, which
+//! goes with the last row. Large files with metadata stay in the store, and only the blocks that the scan needs are read.
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -14,10 +14,11 @@ use ancho_common::{
 };
 use ancho_proto::v1::JournalEntry;
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
-use cayenne::{FileSource, InstallOptions, Partition, PartitionManifest, PartitionOptions, ScanRequest};
+use cayenne::{DiskCache, FileSource, InstallOptions, Partition, PartitionManifest, PartitionOptions, ScanRequest};
 use datafusion::{
     error::DataFusionError,
     execution::{RecordBatchStream, SendableRecordBatchStream, TaskContext},
+    physical_expr::PhysicalExpr,
     physical_plan::stream::RecordBatchStreamAdapter,
 };
 use futures::{Stream, StreamExt, TryStreamExt, stream};
@@ -40,13 +41,19 @@ impl Snapshots {
         &self,
         request: StoredScan,
         entries: Vec<JournalEntry>,
+        predicates: Vec<Arc<dyn PhysicalExpr>>,
         options: &PartitionOptions,
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
         let permit = Arc::clone(&self.reads).acquire_owned().await.map_err(|e| Error::internal(e.to_string()))?;
-        let source = self.files(&request.location, &request.folder)?;
+        // A cache without room: each block is read once.
+        let cache = DiskCache::new(Arc::clone(&self.stores) as _);
+        let source = self.files_through(&request.location, &request.folder, Some(&cache))?;
         let bytes = source.store.read_checked(&request.part.manifest).await?;
         let manifest = PartitionManifest::decode(&bytes).map_err(|e| from_storage("reading a manifest", e))?;
+        // Their runs would be fetched whole.
+        let manifest = PartitionManifest { runs: Vec::new(), ..manifest };
+        let expected = predicates.is_empty().then_some(request.part.rows);
         let parts = if entries.is_empty() {
             check_part(&request, &manifest)?;
             manifest.split(PART_BYTES)
@@ -61,7 +68,12 @@ impl Snapshots {
             source,
             options: options.clone(),
             install: self.install_options(),
-            scan: ScanRequest { projection: Some(request.projection.clone()), streams: 1, ..ScanRequest::default() },
+            scan: ScanRequest {
+                projection: Some(request.projection.clone()),
+                predicates,
+                streams: 1,
+                ..ScanRequest::default()
+            },
             context,
             doing: format!("reading a snapshot of table {}", request.table),
         });
@@ -74,7 +86,7 @@ impl Snapshots {
         let others = stream::iter(parts).then(move |part| Arc::clone(&reader).open(part));
         let others = others.map_err(DataFusionError::from).try_flatten();
         let rows = Box::pin(RecordBatchStreamAdapter::new(schema, first.chain(others)));
-        Ok(Box::pin(StoredRows { rows, expected: request.part.rows, seen: 0, request }))
+        Ok(Box::pin(StoredRows { rows, expected, seen: 0, request }))
     }
 }
 
@@ -138,7 +150,8 @@ impl Drop for Scratch {
 /// The rows, counted: an end before the last one is an error.
 struct StoredRows {
     rows: SendableRecordBatchStream,
-    expected: u64,
+    /// Not known of a filtered scan.
+    expected: Option<u64>,
     seen: u64,
     request: StoredScan,
 }
@@ -154,14 +167,14 @@ impl Stream for StoredRows {
                 Some(Ok(batch))
             }
             Some(Err(error)) => Some(Err(failure(&self.request.table, error))),
-            None if self.seen == self.expected => None,
+            None if self.expected.is_none_or(|expected| expected == self.seen) => None,
             None => {
                 let text = format!(
                     "the snapshot of table {} has {} rows in partition {}, and {} came out",
-                    self.request.table, self.expected, self.request.part.partition, self.seen
+                    self.request.table, self.request.part.rows, self.request.part.partition, self.seen
                 );
                 // Said once.
-                self.seen = self.expected;
+                self.expected = None;
                 Some(Err(Error::corrupt(text).into()))
             }
         })

@@ -53,6 +53,8 @@ pub(crate) struct Wanted {
     pub(crate) options: PartitionOptions,
     /// Takes the files that do not fit on the disk.
     pub(crate) cold_tier: Option<Arc<cayenne::ColdTier>>,
+    /// It is served before its large files are on the disk.
+    pub(crate) opens_early: bool,
 }
 
 #[derive(Debug)]
@@ -196,7 +198,11 @@ impl Job {
     ) -> Result<Partition> {
         let Wanted { partition, snapshot, dir, aside, options, cold_tier, .. } = &self.wanted;
         let failed = |e| from_store("restoring a partition", e);
-        let source = snapshots.files(&start.location, &start.folder)?;
+        // After any corrupt manifest or file, only a whole download shows that a start can be used.
+        let is_doubted = self.failure.lock().as_ref().is_some_and(|error| error.kind == ErrorKind::Corrupt);
+        let cache = Some(&snapshots.disk_cache)
+            .filter(|_| self.wanted.opens_early && std::ptr::eq(start, snapshot) && !is_doubted);
+        let source = snapshots.files_through(&start.location, &start.folder, cache)?;
         let manifest = PartitionManifest::decode(&source.store.read_checked(object).await?).map_err(failed)?;
         if (manifest.partition_id, manifest.version) != (partition.0, start.version) {
             return Err(Error::corrupt(format!(
@@ -214,7 +220,7 @@ impl Job {
             None => Partition::install(dir, &manifest, source, options.clone(), &install).await,
         };
         let installed = installed.map_err(failed)?;
-        let journal = snapshots.files(&snapshot.location, &snapshot.folder)?;
+        let journal = snapshots.files_through(&snapshot.location, &snapshot.folder, cache)?;
         let replayed = replay(&installed, &start.journal, &journal, &snapshots.install_options()).await;
         let rows = installed.summary().rows;
         let error = match (replayed, start.rows.filter(|committed| *committed != rows)) {

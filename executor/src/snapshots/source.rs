@@ -2,14 +2,15 @@
 use std::{io, ops::Range, sync::Arc};
 
 use ancho_common::{
-    error::{Error, ErrorKind},
+    error::Error,
     snapshot::{SnapshotStore, names},
 };
 use ancho_macros::async_trait;
 use bytes::Bytes;
-use cayenne::{FileSource, ManifestFile, ManifestRun};
+use cayenne::{FileSource, ManifestFile, ManifestRun, transfer::RemoteSource};
 use uuid::Uuid;
 
+use super::stores::read_range;
 use crate::{fetch::Throttle, metric, storage::from_storage};
 
 /// The data files of a table's snapshots.
@@ -19,43 +20,33 @@ pub(super) struct StoredFiles {
     /// The folder of the table's snapshots.
     pub(super) folder: String,
     pub(super) throttle: Arc<Throttle>,
+    pub(super) remote: Option<RemoteSource>,
 }
 
 #[async_trait]
 impl FileSource for StoredFiles {
     async fn read(&self, file: &ManifestFile, range: Range<u64>) -> io::Result<Bytes> {
-        self.read_object(file.id, file.bytes, range).await
+        self.read_object(file.id, range).await
     }
 
     async fn read_run(&self, run: &ManifestRun, range: Range<u64>) -> io::Result<Bytes> {
-        self.read_object(run.id, run.bytes, range).await
+        self.read_object(run.id, range).await
+    }
+
+    fn remote(&self) -> Option<&RemoteSource> {
+        self.remote.as_ref()
     }
 }
 
 impl StoredFiles {
-    async fn read_object(&self, id: Uuid, length: u64, range: Range<u64>) -> io::Result<Bytes> {
+    async fn read_object(&self, id: Uuid, range: Range<u64>) -> io::Result<Bytes> {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
         self.throttle.take(range.end - range.start).await;
-        let key = names::file(&self.folder, id);
-        let error = match self.store.read_range(&key, range).await {
-            Ok(bytes) => {
-                metrics::counter!(metric::RESTORED_BYTES).increment(bytes.len() as u64);
-                return Ok(bytes);
-            }
-            Err(error) => error,
-        };
-        if error.kind == ErrorKind::NotFound {
-            return Err(io::Error::new(io::ErrorKind::NotFound, error.message));
-        }
-        // Each store has words of its own for a range beyond the end.
-        Err(match self.store.look(&key).await {
-            Ok(Some(found)) if found.bytes < length => {
-                io::Error::new(io::ErrorKind::UnexpectedEof, format!("it has {} of {length} bytes", found.bytes))
-            }
-            _ => io::Error::other(error.message),
-        })
+        let bytes = read_range(&self.store, &names::file(&self.folder, id), range).await?;
+        metrics::counter!(metric::RESTORED_BYTES).increment(bytes.len() as u64);
+        Ok(bytes)
     }
 }
 

@@ -6,7 +6,7 @@ use ancho_common::{
     error::{Error, Result},
     snapshot::{SnapshotStore, StoredObject, names},
 };
-use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, PartitionManifest};
+use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, Partition, PartitionManifest};
 use futures::{TryStreamExt, stream};
 use uuid::Uuid;
 
@@ -18,12 +18,13 @@ const FILES_IN_FLIGHT: usize = 3;
 /// The same if all are small, as those of a second's inserts are.
 const SMALL_FILES_IN_FLIGHT: usize = 16;
 
-/// Brings data files of a partition's directory into a folder of a store. Their bytes are checked on the way.
+/// Brings data files of a partition into a folder of a store, each before its metadata. Their bytes are checked on the way.
 pub(crate) async fn upload_files(
     (store, folder): (&SnapshotStore, &str),
-    (source, dir): (&dyn FileSource, &std::path::Path),
+    (source, partition): (&dyn FileSource, &Partition),
     files: &[&ManifestFile],
 ) -> Result<()> {
+    let dir = partition.dir();
     let upload = |position: usize| async move {
         let file = files[position];
         let object =
@@ -45,11 +46,32 @@ pub(crate) async fn upload_files(
             object.check(&bytes).map_err(|e| e.context(&format!("data file {} is damaged", file.name())))?;
             store.write(&object.key, bytes).await?;
         }
-        arrived(store, &object).await
+        arrived(store, &object).await?;
+        if file.bytes > LARGEST_TAIL_FILE { upload_metadata(store, folder, partition, file.id).await } else { Ok(()) }
     };
     let all_small = files.iter().all(|file| file.bytes <= LARGEST_TAIL_FILE);
     let in_flight = if all_small { SMALL_FILES_IN_FLIGHT } else { FILES_IN_FLIGHT };
     stream::iter((0..files.len()).map(Ok)).try_for_each_concurrent(in_flight, upload).await
+}
+
+/// With it, the data file can be read by ranges.
+async fn upload_metadata(store: &SnapshotStore, folder: &str, partition: &Partition, file: Uuid) -> Result<()> {
+    match partition.stored_metadata(file).await.map_err(|e| from_storage("describing a data file", e))? {
+        Some(metadata) => store.write(&names::file_metadata(folder, file), metadata.into()).await,
+        None => Ok(()),
+    }
+}
+
+/// For the current files that an older release has uploaded.
+pub(crate) async fn upload_missing_metadata(store: &SnapshotStore, folder: &str, partition: &Partition) -> Result<()> {
+    for file in partition.cached_files().into_iter().filter(|file| !file.is_remote) {
+        if store.look(&names::file_metadata(folder, file.id)).await?.is_none()
+            && store.look(&names::file(folder, file.id)).await?.is_some_and(|found| found.bytes == file.bytes)
+        {
+            upload_metadata(store, folder, partition, file.id).await?;
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn unreadable(file: &ManifestFile, error: &std::io::Error) -> Error {

@@ -79,7 +79,10 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
 /// [`cluster_status`], with the `disk` and `memory` of each node and a `problem` at each executor that is up and that this scheduler avoids.
 pub(super) async fn with_problems(engine: &StatementContext) -> Value {
     let usage = crate::usage::Sample::take(engine.node(), engine.channels());
-    let (mut status, disks, usage) = futures::future::join3(cluster_status(engine.node()), engine.disks(), usage).await;
+    let store_only = crate::store_only::StoreOnly::gather(engine.node(), engine.channels());
+    let (mut status, disks, usage, store_only) =
+        futures::future::join4(cluster_status(engine.node()), engine.disks(), usage, store_only).await;
+    store_only.add_to_status(&mut status);
     usage.add_to_status(&mut status);
     crate::disks::add_to_status(&mut status, &disks);
     let problems = engine.suspects().problems();

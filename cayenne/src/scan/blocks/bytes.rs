@@ -1,4 +1,4 @@
-//! The checked bytes of one data file, from memory, disk or the cold tier.
+//! The checked bytes of one data file, from memory, disk or an object store.
 //!
 //! What is in the page cache is read on the scan's own thread. Once a read would have waited, the file counts as slow, and
 //! its reads may be started ahead, as tasks.
@@ -17,6 +17,7 @@ use crate::file::checked::{BLOCK, BlockSums, CheckedFile};
 use crate::file::data_file::DataFile;
 use crate::file::positional::Wait;
 use crate::partition::cold::{self, ColdFailure};
+use crate::partition::remote::RemoteReader;
 use crate::partition::tail::TailReader;
 use crate::partition::{Inner, checksums};
 use crate::scan::reader::PinnedFile;
@@ -32,6 +33,8 @@ const COLD_DEPTH: usize = 16;
 const MAX_STARTED: usize = 32;
 /// Segments of a cold file that are this close share a read, up to a length that still leaves several in flight.
 const COLD_GAP: u64 = 256 << 10;
+/// The same of a remote file, whose cache would keep the gaps too.
+const REMOTE_GAP: u64 = 2 * BLOCK as u64;
 const MAX_READ: usize = 2 << 20;
 
 /// About the memory that a read of this length holds beyond its length.
@@ -45,6 +48,8 @@ enum Medium {
     Resident(ByteBuffer),
     Disk(Arc<Inner>, Arc<CheckedFile>, BlockSums),
     Cold(Arc<Inner>, Arc<DataFile>),
+    /// With its cached blocks, if it had any.
+    Remote(RemoteReader, Option<Arc<CheckedFile>>),
 }
 
 impl Medium {
@@ -55,10 +60,15 @@ impl Medium {
             let bytes = TailReader { partition: pinned.pin.partition(), file }.bytes().await?;
             return Ok(if is_resident { Self::Resident(bytes) } else { Self::Tail(bytes) });
         }
+        let was_remote = file.remote();
         let opened = CheckedFile::open(&file);
         // After opening, since the file may go cold at any time.
         if file.cold().is_some() {
             return Ok(Self::Cold(inner, file));
+        }
+        if let Some(remote) = file.remote().or(was_remote).filter(|_| opened.is_err()) {
+            let cached = CheckedFile::open_sparse(&file, &remote.path).ok().inspect(CheckedFile::disable_read_ahead);
+            return Ok(Self::Remote(Box::pin(RemoteReader::open(&inner, &file, remote)).await?, cached.map(Arc::new)));
         }
         let checked = Arc::new(opened.map_err(|source| Error::io("open", &file.path, source))?);
         // The lock is held while another reader hashes the file.
@@ -86,6 +96,7 @@ impl Medium {
             // A slice in the cache would keep all of a file that is not counted any more.
             Self::Resident(bytes) => Some(slice(bytes, range).map(|bytes| copy(bytes.as_slice()))),
             Self::Disk(_, checked, sums) => read_disk(checked, sums, range, Wait::Never).ok().map(Ok),
+            Self::Remote(reader, cached) => read_disk(cached.as_ref()?, &reader.sums, range, Wait::Never).ok().map(Ok),
             Self::Cold(..) => None,
         }
     }
@@ -108,6 +119,10 @@ impl Medium {
                     _ => Err(error),
                 });
                 read.map(|bytes| (bytes, true)).map_err(|source| failed(&checked.file, source))
+            }),
+            Self::Remote(reader, _) => SpawnedTask::spawn(async move {
+                let (bytes, was_fetched) = reader.read(range).await?;
+                Ok((copy(&bytes), was_fetched))
             }),
             Self::Cold(inner, file) => {
                 SpawnedTask::spawn(async move { read_cold(inner, file, range).await.map(|bytes| (bytes, true)) })
@@ -196,9 +211,13 @@ impl FileBytes {
         matches!(self.medium, Some(Medium::Cold(..)))
     }
 
+    pub(super) fn is_remote(&self) -> bool {
+        matches!(self.medium, Some(Medium::Remote(..)))
+    }
+
     /// How many chunks of a column to read ahead. `None` while no read has had to wait.
     pub(super) fn depth(&self) -> Option<usize> {
-        let default = if self.is_cold() { COLD_DEPTH } else { DEPTH };
+        let default = if self.is_cold() || self.is_remote() { COLD_DEPTH } else { DEPTH };
         self.is_slow.then(|| self.scan.request.splits.map_or(default, usize::from))
     }
 
@@ -269,7 +288,11 @@ impl FileBytes {
     pub(super) fn read_ahead(&mut self, mut segments: Vec<(Range<u64>, Range<u64>)>) {
         let Some(medium) = &self.medium else { return };
         let mut room = self.scan.buffer_bytes.saturating_sub(self.started_bytes());
-        let gap = if self.is_cold() { COLD_GAP } else { BLOCK as u64 };
+        let gap = match medium {
+            Medium::Cold(..) => COLD_GAP,
+            Medium::Remote(..) => REMOTE_GAP,
+            _ => BLOCK as u64,
+        };
         let mut reads: Vec<Started> = Vec::new();
         segments.sort_by_key(|(rows, range)| (rows.start, range.start));
         for (rows, range) in segments {

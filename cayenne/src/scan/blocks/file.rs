@@ -79,6 +79,16 @@ pub(super) struct BlockFile {
     /// By their index in the table.
     columns: Vec<Column>,
     held_bytes: usize,
+    /// Stored bytes of the chunks that it has used.
+    used_bytes: usize,
+}
+
+impl Drop for BlockFile {
+    fn drop(&mut self) {
+        if self.used_bytes > 0 {
+            self.pinned.entry.file.heat.add(self.used_bytes as u64);
+        }
+    }
 }
 
 /// A zone as the loaded zone maps describe it, or else the file's statistics.
@@ -102,7 +112,7 @@ impl BlockFile {
         let modified = explained(modified.map_err(DataFusionError::from), &pinned).await?;
         let bytes = FileBytes::new(Arc::clone(&scan), pinned.clone());
         let columns = vec![Column::default(); scan.table.columns()];
-        Ok(Self { pinned, scan, modified, bytes, layout: None, columns, held_bytes: 0 })
+        Ok(Self { pinned, scan, modified, bytes, layout: None, columns, held_bytes: 0, used_bytes: 0 })
     }
 
     pub(super) fn rows(&self) -> u64 {
@@ -308,6 +318,7 @@ impl BlockFile {
 
     async fn hold(&mut self, column: usize, number: usize, leaf: &Leaf, is_dense: bool) -> Result<Arc<Chunk>> {
         let id = self.chunk_id(column, number);
+        self.used_bytes += leaf.source.segments.iter().map(|segment| length(&segment.range)).sum::<usize>();
         let cached = self.cache().segments().chunk(id);
         let may_expand = is_dense && !matches!(cached, Some((_, true)));
         let (mut chunk, mut own_bytes) = match cached {
@@ -381,7 +392,7 @@ impl BlockFile {
     fn cost(&self, leaf: &Leaf, bytes: usize, has_waited: bool) -> Cost {
         let lengths = leaf.source.segments.iter().map(|segment| length(&segment.range));
         let stored: usize = lengths.map(|length| length + slack(length)).sum();
-        if self.bytes.is_cold() {
+        if self.bytes.is_cold() || (self.bytes.is_remote() && has_waited) {
             Cost::Remote
         } else if leaf.source.is_shared || bytes > stored * DECODED_GROWTH {
             Cost::Decoding
@@ -500,7 +511,7 @@ pub(super) fn cached_column(
 /// Replaces an error by the file's corruption, if it has any. That also marks the partition, which gets it repaired.
 async fn explained<T>(result: Result<T>, pinned: &PinnedFile) -> Result<T> {
     let error = match result {
-        Err(error) if pinned.entry.file.cold().is_none() => error,
+        Err(error) if pinned.entry.file.is_local() => error,
         other => return other,
     };
     let pinned = pinned.clone();

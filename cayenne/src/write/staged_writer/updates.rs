@@ -135,7 +135,7 @@ impl Updates {
     /// Whether deriving the file is possible, and cheaper than completing its rows.
     fn derives(&self, waiting: &Waiting) -> bool {
         let (file, schema) = (waiting.file(), &waiting.schema().stored);
-        if self.assigns_key || file.in_tail || file.cold().is_some() {
+        if self.assigns_key || file.in_tail || !file.is_local() {
             return false;
         }
         let bytes = |columns: &[usize]| row_bytes(schema, Some(columns)) as u64;

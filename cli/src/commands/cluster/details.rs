@@ -10,6 +10,8 @@ pub(super) struct Details {
     /// Where the catalog is stored.
     pub store: Option<String>,
     pub catalog_at_risk: bool,
+    /// By table, the bytes that executors read from the store.
+    pub store_only_bytes: std::collections::BTreeMap<String, u64>,
     pub schedulers: Vec<Scheduler>,
     pub executors: Vec<Executor>,
     pub tables: Vec<Table>,

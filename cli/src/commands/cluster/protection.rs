@@ -47,6 +47,14 @@ pub(super) fn print(status: &Details, out: &mut dyn Write) -> anyhow::Result<()>
     } else {
         writeln!(out, "no catalog in an object store: nothing can be restored if all nodes are lost")?;
     }
+    for (name, bytes) in &status.store_only_bytes {
+        writeln!(
+            out,
+            "reads of {} depend on the object store: {} MiB are not on local disks",
+            escaped(name),
+            grouped(bytes.div_ceil(1 << 20))
+        )?;
+    }
     if status.catalog_at_risk {
         writeln!(
             out,

@@ -241,15 +241,18 @@ fn encode_snapshot(scan: &SnapshotScanExec) -> Result<Vec<u8>> {
         parts: source.parts.iter().map(part).collect(),
     };
     let journals = source.parts.iter().filter_map(|part| scan.journal(part)).collect();
-    Ok([node.encode_to_vec(), ScanJournals { journals }.encode_to_vec()].concat())
+    Ok([node.encode_to_vec(), SnapshotExtras { journals, filters: scan.inner.filters.clone() }.encode_to_vec()]
+        .concat())
 }
 
-/// A further field of [`v1::SnapshotScanNode`], whose released struct cannot grow.
+/// Further fields of [`v1::SnapshotScanNode`], whose released struct cannot grow.
 #[derive(Clone, PartialEq, prost::Message)]
-struct ScanJournals {
+struct SnapshotExtras {
     /// None, or one for each part.
     #[prost(message, repeated, tag = "100")]
     journals: Vec<v1::PartitionSnapshot>,
+    #[prost(message, repeated, tag = "101")]
+    filters: Vec<v1::StableScanFilter>,
 }
 
 fn decode_snapshot(bytes: &[u8]) -> Result<Arc<dyn ExecutionPlan>> {
@@ -273,10 +276,10 @@ fn decode_snapshot(bytes: &[u8]) -> Result<Arc<dyn ExecutionPlan>> {
         parts: Vec::new(),
     };
     let (projection, streams) = (to_usize(&node.projection)?, to_usize(&[node.streams])?[0]);
-    let journals = ScanJournals::decode(bytes).map_err(malformed)?.journals;
+    let SnapshotExtras { journals, filters } = SnapshotExtras::decode(bytes).map_err(malformed)?;
     let journals = Arc::new(parts.iter().map(|part| part.partition).zip(journals).collect());
     let scan = SnapshotScanExec::try_new(Arc::new(source), Some(projection), streams)?;
-    Ok(Arc::new(scan.with_journals(journals).variant_of(parts)))
+    Ok(Arc::new(scan.with_journals(journals).with_filters(filters).variant_of(parts)))
 }
 
 pub(super) fn encode_target(target: &WriteTarget) -> Vec<u8> {

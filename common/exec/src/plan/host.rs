@@ -153,18 +153,23 @@ pub trait ScanHost: Debug + Send + Sync {
     /// `Exhausted` where there is no room on the disk. They may come with the rows.
     async fn read_snapshot(&self, request: StoredScan, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream>;
 
-    /// The same for a partition at the end of a journal, which says where it is.
+    /// The same, or for a partition at the end of a `journal`, which says where it is. Rows that fail one of the `predicates`,
+    /// over all columns of the snapshot, may be left out.
     ///
     /// # Errors
     /// Those of [`read_snapshot`](Self::read_snapshot).
     #[doc(hidden)]
-    async fn read_journal(
+    async fn read_stored(
         &self,
         request: StoredScan,
-        _journal: ancho_proto::v1::PartitionSnapshot,
-        _context: Arc<TaskContext>,
+        journal: Option<ancho_proto::v1::PartitionSnapshot>,
+        _predicates: Vec<Arc<dyn PhysicalExpr>>,
+        context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
-        Err(Error::unsupported(format!("table {}: this host reads no journals", request.table)))
+        match journal {
+            Some(_) => Err(Error::unsupported(format!("table {}: this host reads no journals", request.table))),
+            None => self.read_snapshot(request, context).await,
+        }
     }
 
     /// Where it keeps the rows of small tables, if it does.

@@ -1,8 +1,7 @@
 //! The leaf of a plan that reads a snapshot: partitions in an object store, each read by one executor, whichever.
 //!
 //! As in a [scan](super::scan) of a table the node is planned with everything there is to read, and cut into variants, one per
-//! task; only those travel. What is read of a partition is installed on the executor's disk first, so that nothing of it comes
-//! out before all of it was checked.
+//! task; only those travel. It absorbs no filter: those that it has only save reads.
 use std::{
     collections::BTreeMap,
     fmt::{self, Formatter},
@@ -10,7 +9,7 @@ use std::{
 };
 
 use ancho_core::{error::Error, ids::PartitionId, snapshot::StoredObject};
-use ancho_proto::v1::PartitionSnapshot;
+use ancho_proto::v1::{PartitionSnapshot, StableScanFilter};
 use arrow::{
     array::{RecordBatch, RecordBatchOptions},
     datatypes::SchemaRef,
@@ -26,6 +25,7 @@ use futures::{StreamExt, TryStreamExt};
 use super::{
     host::{HostExtension, ScanHost, StoredScan},
     split_scan::{Batches, SplitScan, SplitScanExec},
+    stable_scan::filter,
 };
 
 /// A partition in a snapshot.
@@ -68,6 +68,7 @@ pub type SnapshotScanExec = SplitScanExec<SnapshotSplits>;
 pub struct SnapshotSplits {
     source: Arc<SnapshotSource>,
     journals: Journals,
+    pub(super) filters: Vec<StableScanFilter>,
     projection: Vec<usize>,
     streams: usize,
     /// It is what one task reads.
@@ -83,7 +84,10 @@ impl SnapshotScanExec {
         let projection = projection.unwrap_or_else(|| (0..source.schema.fields().len()).collect());
         let schema = Arc::new(source.schema.project(&projection)?);
         let (journals, streams) = (Journals::default(), streams.max(2));
-        Ok(Self::of(schema, SnapshotSplits { source, journals, projection, streams, variant: false }))
+        Ok(Self::of(
+            schema,
+            SnapshotSplits { source, journals, filters: Vec::new(), projection, streams, variant: false },
+        ))
     }
 
     /// The same, reading the parts from their journals.
@@ -91,6 +95,13 @@ impl SnapshotScanExec {
     #[must_use]
     pub fn with_journals(self, journals: Journals) -> Self {
         Self::of(self.schema(), SnapshotSplits { journals, ..self.inner })
+    }
+
+    /// The same, leaving out rows that fail one of these, which are over all columns of the snapshot.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_filters(self, filters: Vec<StableScanFilter>) -> Self {
+        Self::of(self.schema(), SnapshotSplits { filters, ..self.inner })
     }
 
     pub(crate) fn journal(&self, part: &SnapshotPart) -> Option<PartitionSnapshot> {
@@ -209,17 +220,17 @@ impl SplitScan for SnapshotSplits {
             host.ok_or_else(|| misplaced("was to be read in a process that has no disk for it"))?;
         let mine = self.source.parts.iter().skip(stream).step_by(self.streams);
         let mine = mine.map(|part| (self.request(part), self.journals.get(&part.partition).cloned()));
-        let rows = futures::stream::iter(mine.collect::<Vec<_>>())
-            .then(move |(request, journal)| {
-                let (host, context) = (Arc::clone(&host), Arc::clone(&context));
-                async move {
-                    Ok::<_, DataFusionError>(match journal {
-                        Some(journal) => host.read_journal(request, journal, context).await?,
-                        None => host.read_snapshot(request, context).await?,
-                    })
-                }
-            })
-            .try_flatten();
+        let predicates: Vec<_> =
+            self.filters.iter().filter_map(|sent| filter::decode(sent, &self.source.schema)).collect();
+        let rows =
+            futures::stream::iter(mine.collect::<Vec<_>>())
+                .then(move |(request, journal)| {
+                    let (host, context, predicates) = (Arc::clone(&host), Arc::clone(&context), predicates.clone());
+                    async move {
+                        host.read_stored(request, journal, predicates, context).await.map_err(DataFusionError::from)
+                    }
+                })
+                .try_flatten();
         let rows = rows.map(move |batch| -> Result<RecordBatch> {
             let batch: RecordBatch = batch?;
             let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));

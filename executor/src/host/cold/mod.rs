@@ -46,8 +46,9 @@ impl PartitionHost {
         self.table_tier(table).map(|known| Arc::clone(&known.tier))
     }
 
-    /// Lets a partition reach its cold files, which publishing a write may need.
-    pub(super) fn attach_cold_tier(&self, partition: &Partition, assignment: &Assignment) {
+    /// Lets a partition reach its cold and remote files, which publishing a write may need.
+    pub(super) fn attach_stores(&self, partition: &Partition, assignment: &Assignment) {
+        partition.set_disk_cache(&self.snapshots.disk_cache);
         if let Some(tier) = self.cold_tier(assignment.table_id) {
             partition.set_cold_tier(tier);
         }

@@ -1,4 +1,4 @@
-//! Tells the leader which objects of a cold tier this executor may still read.
+//! Tells the leader which objects of cold tiers, journals and snapshots this executor may still read.
 use std::{collections::BTreeSet, fs, sync::Arc};
 
 use ancho_common::{
@@ -6,6 +6,7 @@ use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
     node_calls::{NodeCalls, decode, encode},
+    snapshot::names,
 };
 use tokio_util::task::TaskTracker;
 
@@ -37,8 +38,27 @@ impl PartitionHost {
             let held = cayenne::cold_keys_in_use(&format!("{folder}/"));
             keys.extend(held.into_iter().filter(|key| !(is_idle && is_removed(key))));
         }
+        keys.extend(self.stored_files_in_use(folders));
         unknown.extend(self.unopened()?);
         Ok(ColdUsage { keys, unknown })
+    }
+
+    /// The remote files of all versions, and in a partition's journal also those that it or a copy of it may leave there.
+    fn stored_files_in_use(&self, folders: &[String]) -> Vec<String> {
+        let (asked, mut keys): (BTreeSet<&String>, _) = (folders.iter().collect(), Vec::new());
+        let cluster = self.cluster.id().unwrap_or_default();
+        for slot in self.all_slots() {
+            let Ok(partition) = slot.partition() else { continue };
+            let journal = names::journal(&cluster, slot.id);
+            // Before the remote ones: a file may be evicted and superseded in between. Nothing is evicted or copied from a
+            // partition that has left.
+            let is_evicting = slot.epoch().is_some() && asked.contains(&journal);
+            let evictable = if is_evicting { partition.evictable_files() } else { Vec::new() };
+            keys.extend(evictable.into_iter().map(|file| format!("{}/{file}", names::files(&journal))));
+            let remote = partition.remote_files().into_iter().filter(|(_, at)| asked.contains(&at.folder));
+            keys.extend(remote.map(|(file, at)| format!("{}/{file}", names::files(&at.folder))));
+        }
+        keys
     }
 
     /// The partitions whose cold files are not known here: copies, those that cannot be opened, and those set aside.

@@ -5,6 +5,7 @@ mod checkpoints;
 mod damaged;
 mod datasets;
 mod dialects;
+mod disk_cache;
 mod faults;
 mod full;
 mod intervals;

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_common::plan::{
     snapshot_scan::{Journals, SnapshotScanExec, SnapshotSource},
-    stable_scan::StableScanExec,
+    stable_scan::{StableScanExec, filter},
 };
 use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
@@ -11,7 +11,7 @@ use datafusion::{
     catalog::Session,
     datasource::{TableProvider, TableType},
     error::Result,
-    logical_expr::{Expr, TableScan},
+    logical_expr::{Expr, TableProviderFilterPushDown, TableScan},
     physical_plan::ExecutionPlan,
 };
 
@@ -58,7 +58,12 @@ impl PublishedTable {
         self.source.parts.iter().map(|part| part.rows).sum()
     }
 
-    fn plan_scan(&self, session: &dyn Session, projection: Option<&Vec<usize>>) -> Result<Arc<dyn ExecutionPlan>> {
+    fn plan_scan(
+        &self,
+        session: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+    ) -> Result<Arc<dyn ExecutionPlan>> {
         let streams = session.config().target_partitions();
         if let Some(topology) = session.config().get_extension::<Topology>() {
             // Only executors can read a snapshot.
@@ -72,7 +77,8 @@ impl PublishedTable {
             }
         }
         let scan = SnapshotScanExec::try_new(Arc::clone(&self.source), projection.cloned(), streams)?;
-        Ok(Arc::new(scan.with_journals(Arc::clone(&self.journals))))
+        let filters = filters.iter().filter_map(|wanted| filter::encode(wanted, &self.source.schema)).collect();
+        Ok(Arc::new(scan.with_journals(Arc::clone(&self.journals)).with_filters(filters)))
     }
 }
 
@@ -86,13 +92,21 @@ impl TableProvider for PublishedTable {
         TableType::Base
     }
 
+    fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
+        let support = |wanted: &&Expr| match filter::encode(wanted, &self.source.schema) {
+            Some(_) => TableProviderFilterPushDown::Inexact,
+            None => TableProviderFilterPushDown::Unsupported,
+        };
+        Ok(filters.iter().map(support).collect())
+    }
+
     async fn scan(
         &self,
         session: &dyn Session,
         projection: Option<&Vec<usize>>,
-        _: &[Expr],
+        filters: &[Expr],
         _: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        self.plan_scan(session, projection)
+        self.plan_scan(session, projection, filters)
     }
 }

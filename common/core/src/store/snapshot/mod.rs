@@ -55,3 +55,11 @@ pub const ENGINE: &str = "cayenne";
 
 /// The node call, without a body, that asks an executor how many more bytes it may write to its disk.
 pub const ROOM_CALL: &str = "DiskRoom";
+
+/// The node call, without a body, that asks an executor for the bytes that it reads from the store, by the names of tables.
+#[doc(hidden)]
+pub const STORE_ONLY_CALL: &str = "StoreOnlyBytes";
+
+/// The node call that takes a partition's ID, and answers with the IDs of the files that its owner has read lately.
+#[doc(hidden)]
+pub const HOT_FILES_CALL: &str = "HotFiles";

@@ -1,0 +1,191 @@
+//! The disk as a cache of an object store, for all partitions of a process: how remote files are reached, and which of their
+//! blocks are kept. Whoever owns it measures the partitions, and [evicts](Partition::evict) and [fills](Partition::fill) files.
+
+use std::fmt::Debug;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use ancho_macros::async_trait;
+use bytes::Bytes;
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use super::Partition;
+use crate::file::data_file::DataFile;
+use crate::file::heat::decayed;
+use crate::file::remote::StoreFolder;
+use crate::file::tail::LARGEST_TAIL_FILE;
+use crate::format::layout;
+use crate::keys::division::LastUse;
+
+/// The last tenth of the cache, up to these bytes, is for blocks that are read again.
+const MAX_MARGIN: u64 = 1 << 30;
+/// How long a read in the background gives way to those of queries.
+const YIELD_FOR: Duration = Duration::from_millis(100);
+/// Writing a file counts as reading this fraction of it.
+const WRITE_HEAT: f64 = 1.0 / 8.0;
+
+/// Who reads from a store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadPriority {
+    /// Somebody waits.
+    Foreground,
+    /// Its rate may be limited.
+    Background,
+}
+
+/// The data files of journals and snapshots. What it gives is verified. A missing object is [`io::ErrorKind::NotFound`], and
+/// one that ends before the range [`io::ErrorKind::UnexpectedEof`].
+#[async_trait]
+pub trait FileStore: Debug + Send + Sync {
+    /// A range of a data file.
+    async fn read(&self, at: &StoreFolder, file: Uuid, range: Range<u64>, priority: ReadPriority) -> io::Result<Bytes>;
+
+    /// So many bytes from the start of its [metadata](Partition::stored_metadata), or all.
+    async fn read_metadata(&self, at: &StoreFolder, file: Uuid, bytes: Option<u64>) -> io::Result<Bytes>;
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct DiskCache {
+    pub(crate) store: Arc<dyn FileStore>,
+    used: AtomicU64,
+    limit: AtomicU64,
+    /// Foreground reads that wait for the store.
+    waiting: watch::Sender<usize>,
+}
+
+/// Counts a foreground read until it is dropped.
+pub(super) struct Waiting<'a>(&'a DiskCache);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.waiting.send_modify(|count| *count -= 1);
+    }
+}
+
+impl DiskCache {
+    /// It keeps nothing until it has a limit.
+    pub fn new(store: Arc<dyn FileStore>) -> Arc<Self> {
+        Arc::new(Self { store, used: AtomicU64::new(0), limit: AtomicU64::new(0), waiting: watch::Sender::new(0) })
+    }
+
+    /// Says how many bytes it has, and may have.
+    pub fn set_usage(&self, used: u64, limit: u64) {
+        self.used.store(used, Relaxed);
+        self.limit.store(limit, Relaxed);
+    }
+
+    /// The part of a limit that filling and first reads may use. So neither causes an eviction.
+    pub fn fill_limit(limit: u64) -> u64 {
+        limit - MAX_MARGIN.min(limit / 10)
+    }
+
+    /// Counts these bytes if they fit.
+    pub(crate) fn admit(&self, bytes: u64, is_repeated: bool) -> bool {
+        let limit = self.limit.load(Relaxed);
+        let limit = if is_repeated { limit } else { Self::fill_limit(limit) };
+        self.used.try_update(Relaxed, Relaxed, |used| used.checked_add(bytes).filter(|used| *used <= limit)).is_ok()
+    }
+
+    /// To be awaited before a request, and kept during it.
+    pub(super) async fn turn(&self, priority: ReadPriority) -> Option<Waiting<'_>> {
+        if priority == ReadPriority::Foreground {
+            self.waiting.send_modify(|count| *count += 1);
+            return Some(Waiting(self));
+        }
+        let mut waiting = self.waiting.subscribe();
+        // It goes on anyway, or a stream of queries would keep their own files from being filled.
+        let _ = tokio::time::timeout(YIELD_FOR, waiting.wait_for(|count| *count == 0)).await;
+        None
+    }
+}
+
+/// A data file of the current version that may be remote.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct CachedFile {
+    /// Its identity.
+    pub id: Uuid,
+    /// Its length.
+    pub bytes: u64,
+    /// It is not whole on disk.
+    pub is_remote: bool,
+    /// Those of its bytes that are on disk.
+    pub local_bytes: u64,
+    /// Bytes that were read of it, halved every five minutes.
+    pub heat: f64,
+    /// Bytes that were fetched again and found no room, since this was last asked.
+    pub demand: u64,
+}
+
+/// Whether a file can be remote.
+pub(crate) fn is_large(file: &DataFile) -> bool {
+    file.summary.bytes > LARGEST_TAIL_FILE && !file.in_tail && file.cold().is_none()
+}
+
+impl Partition {
+    /// Gives the partition the way to its remote files. It is not stored: without it, reading one is a retryable error.
+    #[doc(hidden)]
+    pub fn set_disk_cache(&self, cache: &Arc<DiskCache>) {
+        self.inner.disk_cache.get_or_init(|| Arc::clone(cache));
+    }
+
+    /// The files of the current version that may be remote, oldest first.
+    #[doc(hidden)]
+    pub fn cached_files(&self) -> Vec<CachedFile> {
+        let (files, now_ms) = (Arc::clone(&self.inner.state.lock().current().files), self.inner.options.clock.now_ms());
+        let describe = |file: &DataFile| {
+            let (bytes, remote) = (file.summary.bytes, file.remote());
+            let age = Duration::from_millis(now_ms.saturating_sub(layout::written_ms(file.id)));
+            let local_bytes = remote.as_ref().map_or(bytes, |remote| remote.cached_bytes());
+            CachedFile {
+                id: file.id,
+                bytes,
+                is_remote: remote.is_some(),
+                local_bytes,
+                heat: file.heat.bytes() + decayed(local_bytes as f64 * WRITE_HEAT, age),
+                demand: remote.map_or(0, |remote| remote.demand.swap(0, Relaxed).min(bytes - local_bytes.min(bytes))),
+            }
+        };
+        files.iter().filter(|entry| is_large(&entry.file)).map(|entry| describe(&entry.file)).collect()
+    }
+
+    /// The bytes of the current version's remote files.
+    #[doc(hidden)]
+    pub fn remote_bytes(&self) -> u64 {
+        let files = Arc::clone(&self.inner.state.lock().current().files);
+        files.iter().filter(|entry| entry.file.remote().is_some()).map(|entry| entry.file.summary.bytes).sum()
+    }
+
+    /// The remote files of all versions and staged writes. Their objects must not be deleted.
+    #[doc(hidden)]
+    pub fn remote_files(&self) -> Vec<(Uuid, StoreFolder)> {
+        let files = self.inner.state.lock().all_files();
+        files.iter().filter_map(|file| Some((file.id, file.remote()?.folder.lock().clone()))).collect()
+    }
+
+    /// The files that may become remote here or in a copy: those of the current version and of staged writes. Their objects
+    /// in the partition's journal must not be deleted either.
+    #[doc(hidden)]
+    pub fn evictable_files(&self) -> Vec<Uuid> {
+        self.inner.state.lock().living_files().filter(|file| is_large(file)).map(|file| file.id).collect()
+    }
+
+    /// The files that a copy should have on disk before it serves, the most read first. While the primary key is in use, that
+    /// is all of them: its index is built from local files.
+    #[doc(hidden)]
+    pub fn hot_files(&self) -> Vec<Uuid> {
+        let view = self.inner.state.lock().current().clone();
+        let last_use =
+            self.inner.unique_key().map(|keyed| keyed.demand.last_use(view.version, std::time::Instant::now()));
+        let is_hot = |file: &DataFile| is_large(file) && (last_use == Some(LastUse::Recent) || file.heat.is_recent());
+        let hot = view.files.iter().map(|entry| &entry.file).filter(|file| is_hot(file));
+        let mut hot: Vec<(f64, Uuid)> =
+            hot.map(|file| (file.heat.bytes() / file.summary.bytes as f64, file.id)).collect();
+        hot.sort_by(|a, b| b.0.total_cmp(&a.0));
+        hot.into_iter().map(|(_, id)| id).collect()
+    }
+}

@@ -1,0 +1,53 @@
+//! A copy leaves the large files that a store has where they are, and so opens before it has them.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures::{StreamExt, stream};
+
+use super::install::InstallProgress;
+use crate::file::remote::StoreFolder;
+use crate::file::tail::LARGEST_TAIL_FILE;
+use crate::manifest::partition::ManifestFile;
+use crate::metastore::RemoteRecord;
+use crate::partition::disk_cache::DiskCache;
+
+/// Files whose metadata is asked for at a time.
+const LOOKUPS: usize = 32;
+
+/// Where a copy may leave files. The folder must keep them for as long as the copy [has them](crate::Partition::remote_files).
+#[derive(Debug, Clone)]
+pub struct RemoteSource {
+    /// Becomes that of the copy.
+    pub cache: Arc<DiskCache>,
+    /// Where to look.
+    pub folder: StoreFolder,
+}
+
+impl RemoteSource {
+    /// Takes those out of `missing` that the folder has. After a failed request the rest is fetched, since its source may be
+    /// another one than the store.
+    pub(super) async fn take_stored(
+        &self,
+        missing: &mut Vec<Arc<ManifestFile>>,
+        progress: &InstallProgress,
+    ) -> Vec<RemoteRecord> {
+        let large: Vec<Arc<ManifestFile>> =
+            missing.iter().filter(|file| file.bytes > LARGEST_TAIL_FILE).cloned().collect();
+        let look = |file: Arc<ManifestFile>| async move {
+            let sums = self.cache.checksums(&self.folder, file.id, (&file.sha256.0, file.bytes)).await;
+            sums.map(|sums| (file, sums))
+        };
+        let mut answers = stream::iter(large).map(look).buffer_unordered(LOOKUPS).boxed();
+        let (mut stored, mut ids) = (Vec::new(), HashSet::new());
+        while let Some(Ok((file, sums))) = answers.next().await {
+            let Some(sums) = sums else { continue };
+            stored.push(RemoteRecord { path: file.name(), folder: self.folder.clone(), sha256: file.sha256.0, sums });
+            progress.total_bytes.fetch_sub(file.bytes, Ordering::Relaxed);
+            ids.insert(file.id);
+        }
+        missing.retain(|file| !ids.contains(&file.id));
+        stored
+    }
+}
