@@ -147,6 +147,8 @@ pub use schema::SchemaChange;
 pub use schema::check::check_schema;
 pub use scrub::{Fault, FaultPart, FaultState, ScrubPace};
 pub use stats::{ColumnSummary, DataSummary, KeyCounts, WriteSummary};
+#[doc(hidden)]
+pub use transfer::Difference;
 pub use transfer::Repair;
 pub use transfer::{
     Alignment, FileSource, InstallLimit, InstallOptions, InstallProgress, ManifestFile, ManifestRun, PartitionManifest,

@@ -260,6 +260,7 @@ fn routes(
     running.host.serve_holds(&calls);
     running.host.serve_journals(&calls);
     running.host.serve_disk_cache(&calls);
+    running.ingest.serve_differences(&calls);
     running.host.serve_row_changes(&calls, compute.clone());
     running.host.serve_reorders(&calls, compute.clone());
     running.host.serve_aggregates(&calls, compute.clone());

@@ -37,6 +37,8 @@
 //! * `permit`, `audit` – what a statement needs, and the record of what was done
 //!
 //! The cluster state, SQL rewrites, planner, connectors and front ends are crates in the directories beside this one.
+// Proving that a refresh is `Send` descends through its commit into the types of SQL statements.
+#![recursion_limit = "256"]
 mod admin;
 mod admission;
 mod audit;

@@ -87,6 +87,9 @@ impl Partition {
     pub async fn compact(&self, resources: &CompactionResources) -> Result<CompactionReport> {
         let options = self.inner.tuning().compaction.clone().checked()?;
         let mut report = CompactionReport::default();
+        if self.keeps_files() {
+            return Ok(report);
+        }
         for _ in 0..options.max_levels {
             let pick = |files: &[FileFacts], table: TableFacts| match self.is_short_of_space() {
                 true => policy::pick_to_reclaim(files, self.inner.options.disk.room_for_rewrite(&self.inner.dir)),
@@ -107,6 +110,16 @@ impl Partition {
     #[doc(hidden)]
     pub fn keep_large_files(&self, time: Duration) {
         *self.inner.large_files_kept.write() = Some(Instant::now() + time);
+    }
+
+    /// Turns [`compact`](Self::compact) off or on again, for a partition that copies the files of another one.
+    #[doc(hidden)]
+    pub fn keep_files(&self, keeps: bool) {
+        self.inner.keeps_files.store(keeps, std::sync::atomic::Ordering::Relaxed);
+    }
+
+    fn keeps_files(&self) -> bool {
+        self.inner.keeps_files.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     pub(super) fn with_kept_busy(&self, files: &[FileFacts]) -> Vec<FileFacts> {
@@ -139,7 +152,7 @@ impl Partition {
     /// Whether [`compact`](Self::compact) may find work without a new generation: as files age, or staged writes go.
     pub(super) fn may_compact_later(&self) -> Result<bool> {
         let tuning = self.inner.tuning();
-        if tuning.follows {
+        if tuning.follows || self.keeps_files() {
             return Ok(false);
         }
         let pin = self.pin(None)?;

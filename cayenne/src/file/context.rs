@@ -25,6 +25,8 @@ pub(crate) struct FileContext {
     pub(crate) vacuum: RwLock<Vacuum>,
     /// Until then, compaction leaves large files alone.
     pub(crate) large_files_kept: RwLock<Option<std::time::Instant>>,
+    /// Compaction runs only when it is asked for.
+    pub(crate) keeps_files: AtomicBool,
     /// Of all data files in memory.
     pub(crate) resident_bytes: Arc<AtomicU64>,
     crashed: AtomicBool,
@@ -49,6 +51,7 @@ impl FileContext {
             delta_encoding: RwLock::default(),
             vacuum: RwLock::default(),
             large_files_kept: RwLock::default(),
+            keeps_files: AtomicBool::new(false),
             resident_bytes,
             crashed: AtomicBool::new(false),
             lock,

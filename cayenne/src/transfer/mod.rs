@@ -17,6 +17,7 @@
 //!
 //! * [`staged`] – the same for a staged write, which a replica stages too
 //! * `align` – a replica takes over how the rows of its version lie in files
+//! * `difference` – one write gives a partition the rows of another one's manifest
 //! * `repair` – one corrupt file is replaced with a copy
 //!
 //! Manifest and files say all that the version's rows need, deleted rows and the last write included. Staged writes and
@@ -24,6 +25,7 @@
 
 mod align;
 mod cold;
+mod difference;
 mod export;
 pub(crate) mod fetch;
 mod install;
@@ -37,6 +39,8 @@ pub use crate::manifest::partition::{ManifestFile, PartitionManifest};
 pub use crate::manifest::run::ManifestRun;
 pub use crate::manifest::staged::StagedManifest;
 pub use align::Alignment;
+#[doc(hidden)]
+pub use difference::Difference;
 pub use install::{InstallLimit, InstallOptions, InstallProgress};
 #[doc(hidden)]
 pub use remote::RemoteSource;

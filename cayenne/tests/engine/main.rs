@@ -10,6 +10,7 @@ mod columns;
 mod compaction;
 mod crash;
 mod deletes;
+mod difference;
 mod encodings;
 mod failing_step;
 mod file_order;

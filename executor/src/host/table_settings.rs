@@ -7,7 +7,7 @@ use std::{
 use ancho_common::{
     ids::TableId,
     release::ClusterVersion,
-    table_options::{AutoVacuum, TableOptions},
+    table_options::{AutoVacuum, COPIES_FILES, TableOptions},
 };
 use ancho_proto::v1 as proto;
 use cayenne::{DeltaEncoding, Partition, Vacuum};
@@ -78,6 +78,7 @@ impl KnownSettings {
         if version >= ClusterVersion::V4 {
             partition.describe_uploads();
         }
+        partition.keep_files(self.0.lock().get(&table).is_some_and(|known| known.params.contains_key(COPIES_FILES)));
         // Before that version, the option that turns it off is refused.
         let reorders = options.reorders && version >= ClusterVersion::V4;
         partition.set_reordering(reorders, options.sort_is_inferred && options.cluster_by.is_empty());

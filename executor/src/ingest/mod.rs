@@ -19,6 +19,7 @@
 //! that fault.
 mod columns;
 pub(crate) mod decode;
+mod difference;
 mod drain;
 mod encoders;
 mod feed;

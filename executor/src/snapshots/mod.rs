@@ -5,7 +5,9 @@
 //! * `journal` – each write goes there before its commit, where the table promises that; `replay`: and comes back
 //! * `stores` – the open stores, and reads of remote files; `source`: the files of one, for an installation
 //! * `restore` – the installation of a partition whose rows are not on this disk; `turns`: in which order
+//! * `difference` – what a partition lacks of a snapshot, as a staged write
 //! * `read` – the rows of a snapshot for a statement; `stored`: whether they are what it says
+mod difference;
 mod download;
 mod journal;
 mod read;

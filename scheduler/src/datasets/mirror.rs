@@ -1,14 +1,14 @@
 //! Datasets that mirror what another cluster publishes: the table's rows are always those of one of its snapshots, all
 //! partitions at once.
 //!
-//! Which snapshot that is says [`reader::choose`]; how its rows come here is that of a load. Whatever fails leaves the table with
+//! Which snapshot that is says [`reader::choose`]; its rows come as copies of its new files, or else by a load. Whatever fails leaves the table with
 //! the rows that it has. What waits for its first snapshot is no table yet, so that nobody takes it for an empty one.
 use std::sync::Arc;
 
 use ancho_common::{
-    durability::{DURABILITY, REPLICAS},
     error::{Error, ErrorKind, Result},
     ids::TableId,
+    partition::PartitionSpec,
     snapshot::{
         Head, HeadEntry, Served, SnapshotLocation, SnapshotSet, SnapshotStore, names,
         policy::{OnFailure, SnapshotPolicy},
@@ -24,11 +24,14 @@ use ancho_frontend::caller::Caller;
 use futures::future::BoxFuture;
 use serde_json::Value;
 
-use super::apply::{Applier, dataset_of, declared, done, is_made_for, loadable, matched, table_of};
+use super::{
+    apply::{Applier, dataset_of, declared, done, loadable, matched, table_of},
+    mirror_layout::MirrorLayout,
+};
 use crate::{
     context::StatementContext,
     snapshot::contents::{Contents, head_of},
-    write::WriteKind,
+    write::{WriteKind, difference::SnapshotFiles},
 };
 
 /// [`Applier::mirror`] for whoever is not part of a statement.
@@ -63,6 +66,19 @@ struct Published<'a> {
     store: &'a SnapshotStore,
     folder: &'a str,
     head: &'a Head,
+}
+
+impl Published<'_> {
+    fn files<'s>(&'s self, contents: &'s Contents, layout: &'s PartitionSpec) -> SnapshotFiles<'s> {
+        SnapshotFiles { location: self.location, folder: self.folder, set: &contents.set, layout, former: None }
+    }
+
+    /// The set of the snapshot whose rows a mirror has, if it can still be read.
+    async fn served_set(&self, table: &Table, served: Option<&Served>) -> Option<SnapshotSet> {
+        let is_as_loaded = table.dataset.as_ref()?.loaded_version == table.version;
+        let entry = self.head.entry(served.filter(|_| is_as_loaded)?.id)?;
+        SnapshotSet::decode(&self.store.read_checked(&entry.set).await.ok()?).ok()
+    }
 }
 
 impl Applier<'_> {
@@ -115,17 +131,24 @@ impl Applier<'_> {
         if shown && declared(table)?.definition == spec.definition() {
             return Ok(done(spec, "unchanged", table.rows()));
         }
-        let contents = Contents::open(&location, &store, &folder, entry).await?;
+        let (contents, layout) = Contents::open_with_layout(&location, &store, &folder, entry).await?;
         let taken = Dataset { served: Some(Served::of(head, entry)), ..dataset_of(spec) };
-        let layout = completed(spec, &contents.set);
-        if !is_made_for(table, &layout, &contents.schema) {
+        let layout = MirrorLayout::of(spec, &contents.set, layout, state.cluster_version());
+        if !layout.fits(table, &contents.schema) {
             return Ok(done(spec, "replaced", self.make_of(spec, &published, entry, Some(table.id)).await?));
         }
-        self.adjust(table, &layout, shown.then(|| spec.definition())).await?;
+        self.adjust(table, &layout.spec, shown.then(|| spec.definition())).await?;
         if shown {
             return Ok(done(spec, "adjusted", table.rows()));
         }
-        let rows = self.load_published(WriteKind::Refresh(&taken), (table.id, table.version), &contents).await?;
+        let (kind, at) = (WriteKind::Refresh(&taken), (table.id, table.version));
+        let rows = if let Some(copied) = &layout.copied {
+            let former = published.served_set(table, served).await;
+            let files = SnapshotFiles { former: former.as_ref(), ..published.files(&contents, copied) };
+            Box::pin(self.copy_published(kind, at, &files, &contents)).await?
+        } else {
+            self.load_published(kind, at, &contents).await?
+        };
         tell(&name, entry, rows);
         Ok(done(spec, "refreshed", rows))
     }
@@ -221,7 +244,8 @@ impl Applier<'_> {
         entry: &HeadEntry,
         former: Option<TableId>,
     ) -> Result<u64> {
-        let contents = Contents::open(published.location, published.store, published.folder, entry).await?;
+        let (contents, layout) =
+            Contents::open_with_layout(published.location, published.store, published.folder, entry).await?;
         let (name, mirrors) = (TableName::of_dataset(&spec.name), spec.source.is_published());
         let same_log = spec.follows_changes() && contents.set.source == Some(spec.source.from.to_string());
         let taken = Dataset {
@@ -229,11 +253,19 @@ impl Applier<'_> {
             position: contents.set.position.filter(|_| same_log),
             ..dataset_of(spec)
         };
-        let layout = if mirrors { completed(spec, &contents.set) } else { spec.clone() };
-        let table = table_of(&layout, name.clone(), Arc::clone(&contents.schema), taken.clone())?;
-        let rows = self
-            .create(table, former, |id| self.load_published(WriteKind::Refresh(&taken), (id, 0), &contents))
-            .await?;
+        let layout = if mirrors {
+            MirrorLayout::of(spec, &contents.set, layout, self.engine().node().state().cluster_version())
+        } else {
+            MirrorLayout { spec: spec.clone(), copied: None }
+        };
+        let table = layout.new_table(name.clone(), Arc::clone(&contents.schema), taken.clone())?;
+        let kind = WriteKind::Refresh(&taken);
+        let rows = if let Some(copied) = &layout.copied {
+            let files = published.files(&contents, copied);
+            Box::pin(self.create(table, former, |id| self.copy_published(kind, (id, 0), &files, &contents))).await?
+        } else {
+            self.create(table, former, |id| self.load_published(kind, (id, 0), &contents)).await?
+        };
         tell(&name, entry, rows);
         Ok(rows)
     }
@@ -248,6 +280,27 @@ impl Applier<'_> {
         Ok(done(spec, "waiting", 0))
     }
 
+    /// As [`load_published`](Self::load_published), by copying the files that the table lacks, if they have its columns.
+    async fn copy_published(
+        &self,
+        kind: WriteKind<'_>,
+        (table, version): (TableId, u64),
+        files: &SnapshotFiles<'_>,
+        contents: &Contents,
+    ) -> Result<u64> {
+        let copied = self.engine().attempts(|state, _| async move {
+            let (table, caller) = (at_version(&state, table, version)?, Caller::default());
+            Ok(self.engine().writer().copy_files(&table, files, kind, &caller).await?)
+        });
+        match copied.await {
+            Err(error) if error.kind == ErrorKind::Unsupported => {
+                tracing::info!(snapshot = %contents.set.id, reason = %error, "a mirror rewrites all rows of a snapshot");
+                Box::pin(self.load_published(kind, (table, version), contents)).await
+            }
+            copied => copied.map_err(|e| e.context(&format!("loading snapshot {}", contents.set.id))),
+        }
+    }
+
     /// Puts the rows of a snapshot in the place of those that the table has at this version, in one commit.
     async fn load_published(
         &self,
@@ -256,18 +309,22 @@ impl Applier<'_> {
         contents: &Contents,
     ) -> Result<u64> {
         let loaded = self.engine().attempts(|state, attempt| async move {
-            let table = loadable(&state, table)?;
-            if table.version != version {
-                let text =
-                    format!("table {} was brought to another snapshot meanwhile; it is looked at again", table.name);
-                return Err(Error::conflict(text).into());
-            }
+            let table = at_version(&state, table, version)?;
             let plan = matched(Arc::clone(&contents.rows) as _, &table)?;
             let (writer, caller) = (self.engine().writer(), Caller::default());
             writer.write(&attempt, &state, &table, plan, kind, &caller).await
         });
         loaded.await.map_err(|e| e.context(&format!("loading snapshot {}", contents.set.id)))
     }
+}
+
+fn at_version(state: &ClusterState, table: TableId, version: u64) -> Result<Arc<Table>> {
+    let table = loadable(state, table)?;
+    if table.version != version {
+        let text = format!("table {} was brought to another snapshot meanwhile; it is looked at again", table.name);
+        return Err(Error::conflict(text));
+    }
+    Ok(table)
 }
 
 /// The snapshot that the table is to show; none while nothing is published, or the head is older than what is served.
@@ -291,21 +348,6 @@ fn wanted<'a>(name: &TableName, head: &'a Head, served: Option<&Served>) -> Opti
     }
 }
 
-/// A dataset with what it leaves to the snapshot: key, partitions, parameters.
-fn completed(spec: &DatasetSpec, set: &SnapshotSet) -> DatasetSpec {
-    let mut completed = spec.clone();
-    let acceleration = &mut completed.acceleration;
-    if acceleration.partition_by.is_empty() {
-        acceleration.partition_by.clone_from(&set.partition_spec.expressions);
-    }
-    acceleration.primary_key.clone_from(&set.primary_key);
-    let own = std::mem::take(&mut acceleration.params);
-    // How many copies it keeps, and where, is each cluster's own business.
-    let published = set.params.clone().into_iter().filter(|(name, _)| name != REPLICAS && name != DURABILITY);
-    acceleration.params = published.chain(own).collect();
-    completed
-}
-
 pub(super) fn policy_of(spec: &DatasetSpec) -> Result<SnapshotPolicy> {
     SnapshotPolicy::of(&spec.acceleration.snapshots, true)
         .map_err(|(option, problem)| Error::invalid(format!("{option}: {problem}")))
@@ -313,54 +355,4 @@ pub(super) fn policy_of(spec: &DatasetSpec) -> Result<SnapshotPolicy> {
 
 fn tell(name: &TableName, entry: &HeadEntry, rows: u64) {
     tracing::info!(table = %name, snapshot = %entry.id, rows, "a published snapshot is served");
-}
-
-#[cfg(test)]
-mod tests {
-    use ancho_common::{
-        partition::PartitionSpec,
-        snapshot::{ENGINE, FORMAT},
-        spec::ClusterSpec,
-    };
-    use uuid::Uuid;
-
-    use super::*;
-
-    #[test]
-    fn a_dataset_takes_from_the_snapshot_what_it_does_not_say() {
-        let spec = |more: &str| {
-            let yaml = format!(
-                "datasets:\n  - from: file:///published\n    name: t\n    params: {{file_format: snapshot}}\n    acceleration:\n      enabled: true\n{more}"
-            );
-            ClusterSpec::parse(&yaml).unwrap().datasets.remove(0)
-        };
-        let params = [("cayenne_sort_columns", "id"), ("indexes", "id")];
-        let set = SnapshotSet {
-            source: None,
-            position: None,
-            format: FORMAT,
-            id: Uuid::nil(),
-            dataset: "t".into(),
-            cluster_id: "c".into(),
-            table_id: 1,
-            table_version: 1,
-            epoch: 1,
-            engine: ENGINE.into(),
-            release: "0".into(),
-            schema: String::new(),
-            schema_fingerprint: String::new(),
-            partition_spec: PartitionSpec::new(vec!["bucket(4, id)".into()]),
-            primary_key: vec!["id".into()],
-            params: params.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
-            rows: 0,
-            bytes: 0,
-            partitions: vec![],
-        };
-        let all = completed(&spec(""), &set).acceleration;
-        assert_eq!((all.partition_by.len(), all.primary_key.len(), all.params.len()), (1, 1, 2));
-        let own = "      partition_by: [id]\n      params:\n        cayenne_sort_columns: at\n";
-        let own = completed(&spec(own), &set).acceleration;
-        assert_eq!((own.partition_by, own.params["cayenne_sort_columns"].as_str()), (vec!["id".to_owned()], "at"));
-        assert_eq!(own.primary_key, ["id"]);
-    }
 }

@@ -7,7 +7,7 @@
 //! * `survey` – what an append has received, and the count of the rows that it leaves out
 //! * `federation` – their sources as queries read them; `caching`: the responses that those keep
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones,
-//!   and `notifications` receives the S3 events that announce them
+//!   and `notifications` receives the S3 events that announce them; `mirror_layout`: their tables
 //! * `catalogs` – a dataset for each table of a database
 //! * `alteration` – new column types without a new copy; `widening`: for numbers that outgrow theirs
 //! * `indexes` – those that a dataset takes from its source
@@ -34,6 +34,7 @@ mod indexes;
 mod load;
 mod local_writes;
 pub mod mirror;
+mod mirror_layout;
 pub mod mirroring;
 mod mirrors;
 mod notifications;

@@ -3,6 +3,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
+    partition::PartitionSpec,
     plan::snapshot_scan::{SnapshotPart, SnapshotSource},
     schema,
     snapshot::{Head, HeadEntry, SnapshotLocation, SnapshotSet, SnapshotStore, names, set::sha256_hex},
@@ -43,8 +44,20 @@ impl Contents {
         folder: &str,
         entry: &HeadEntry,
     ) -> Result<Self> {
+        Self::open_with_layout(location, store, folder, entry).await.map(|(contents, _)| contents)
+    }
+
+    /// Also returns how the rows are partitioned, if the set says so.
+    pub(crate) async fn open_with_layout(
+        location: &SnapshotLocation,
+        store: &SnapshotStore,
+        folder: &str,
+        entry: &HeadEntry,
+    ) -> Result<(Self, Option<PartitionSpec>)> {
         entry.check_engine()?;
-        let set = SnapshotSet::decode(&store.read_checked(&entry.set).await?).map_err(|e| e.context(&entry.set.key))?;
+        let bytes = store.read_checked(&entry.set).await?;
+        let set = SnapshotSet::decode(&bytes).map_err(|e| e.context(&entry.set.key))?;
+        let layout = set.layout(&bytes).map_err(|e| e.context(&entry.set.key))?;
         let columns = schema::from_hex(&set.schema)?;
         let fingerprint = sha256_hex(&columns);
         if set.id != entry.id || fingerprint != set.schema_fingerprint || fingerprint != entry.schema_fingerprint {
@@ -72,6 +85,6 @@ impl Contents {
                 })
                 .collect(),
         };
-        Ok(Self { set, schema, rows: Arc::new(PublishedTable::new(source)) })
+        Ok((Self { set, schema, rows: Arc::new(PublishedTable::new(source)) }, layout))
     }
 }

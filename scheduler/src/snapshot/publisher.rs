@@ -257,7 +257,9 @@ impl Publisher {
         let Parts { table, partitions, mut uploaded_bytes } = Box::pin(uploaded).await?;
         let cluster_id = self.node.state().cluster_id.clone();
         let set = set_of(snapshot_id, &cluster_id, &table, partitions, lease.epoch());
-        let bytes = Bytes::from(set.encode()?);
+        let states_layout = self.node.state().cluster_version() >= ClusterVersion::V4;
+        let bytes =
+            Bytes::from(if states_layout { set.encode_with_layout(&table.partition_spec) } else { set.encode() }?);
         let object = StoredObject::of(names::set(folder, snapshot_id), &bytes);
         uploaded_bytes += object.bytes;
         store.write(&object.key, bytes).await?;
@@ -507,7 +509,7 @@ fn set_of(id: Uuid, cluster_id: &str, table: &Table, partitions: Vec<SetPartitio
         release: env!("CARGO_PKG_VERSION").to_owned(),
         schema: schema::to_hex(&ipc),
         schema_fingerprint: sha256_hex(&ipc),
-        // Whoever loads the snapshot routes its rows anew, and an earlier release knows no automatic layout.
+        // An earlier release knows no automatic layout.
         partition_spec: ancho_common::partition::PartitionSpec {
             expressions: table.partition_spec.declared().to_vec(),
             ..table.partition_spec

@@ -11,6 +11,7 @@ pub(crate) mod claims;
 mod commit;
 mod constraints;
 mod deferred;
+pub(crate) mod difference;
 pub(crate) mod draws;
 pub(crate) mod expressions;
 mod first_load;

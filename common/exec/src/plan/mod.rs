@@ -46,6 +46,8 @@ pub mod codec;
 mod deep_plans;
 mod default_options;
 #[doc(hidden)]
+pub mod difference_call;
+#[doc(hidden)]
 pub mod exchange;
 pub mod file_scan;
 #[doc(hidden)]

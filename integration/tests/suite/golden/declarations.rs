@@ -41,6 +41,7 @@ const FORMATS: &[(&str, &[&str])] = &[
             "scheduler/control/src/placement/failover.rs",
             "common/core/src/store/holds.rs",
             "common/exec/src/plan/aggregate_call.rs",
+            "common/exec/src/plan/difference_call.rs",
             "common/exec/src/plan/profile",
             "common/exec/src/plan/row_changes.rs",
             "scheduler/frontend/src/http/encoding.rs",

@@ -5,6 +5,7 @@ mod checkpoints;
 mod damaged;
 mod datasets;
 mod dialects;
+mod differences;
 mod disk_cache;
 mod faults;
 mod full;

@@ -1,7 +1,7 @@
 //! Snapshots and mirrors across a change of layout.
 use std::{fs, path::Path};
 
-use ancho_common::snapshot::SnapshotSet;
+use ancho_common::snapshot::{Head, SnapshotSet, StoredObject};
 use ancho_integration::{run, turns};
 
 use super::*;
@@ -65,6 +65,46 @@ fn mirrors_and_restores_read_snapshots_of_any_layout() {
         expect(&client, &about("u", "partitions, rows"), "16 2000").await?;
         expect(&client, SUMS, "1000 499500").await?;
         eventually(&mirror, SUMS, "1000 499500").await?;
+        tokio::try_join!(publishing.stop(), reading.stop()).map(drop)
+    });
+}
+
+/// Rewrites the newest set as release ca846580 writes it.
+fn forget_newest_layout(store: &Path) -> anyhow::Result<()> {
+    let path = store.join("v1/dataset=t/metadata.json");
+    let mut head = Head::decode(&fs::read(&path)?)?;
+    let entry = head.snapshots.last_mut().context("a snapshot")?;
+    let stated = fs::read(store.join(&entry.set.key))?;
+    let bytes = SnapshotSet::decode(&stated)?.encode()?;
+    ensure!(bytes != stated, "the set states no layout");
+    entry.set = StoredObject::of(entry.set.key.clone(), &bytes);
+    fs::write(store.join(&entry.set.key), bytes)?;
+    Ok(fs::write(path, head.encode()?)?)
+}
+
+#[test]
+fn a_mirror_goes_back_and_forth_between_snapshots_with_and_without_their_layout() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let ((publishing, client), (reading, mirror)) = tokio::try_join!(start(1), start(1))?;
+        let store = tempfile::tempdir()?;
+        published(&client, "", store.path()).await?;
+        grow(&client).await?;
+        execute(&client, "CREATE SNAPSHOT OF t").await?;
+        let older = text(&client, NEWEST).await?;
+        forget_newest_layout(store.path())?;
+        mirror.apply(&mirror_of(store.path())).await?;
+        expect(&mirror, SUMS, "2000 1999000").await?;
+
+        // Its partitions have other rows than the publisher's, also where those are unchanged.
+        execute(&client, "DELETE FROM t WHERE k = 1000; CREATE SNAPSHOT OF t").await?;
+        eventually(&mirror, SUMS, "1999 1998000").await?;
+        execute(&client, &format!("PIN SNAPSHOT '{older}' OF t")).await?;
+        eventually(&mirror, SUMS, "2000 1999000").await?;
+        execute(&client, "UNPIN SNAPSHOT OF t").await?;
+        eventually(&mirror, SUMS, "1999 1998000").await?;
+        let sizes = "SELECT rows FROM system.partitions WHERE table_name = 't'";
+        expect(&mirror, sizes, &text(&client, sizes).await?).await?;
         tokio::try_join!(publishing.stop(), reading.stop()).map(drop)
     });
 }

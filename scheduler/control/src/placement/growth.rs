@@ -140,6 +140,7 @@ pub(super) fn is_automatic(state: &ClusterState, table: &Table) -> bool {
         && table.partition_spec.declared().is_empty()
         && (table.primary_key.is_empty() || hashable_key(table).next().is_some())
         && !table.is_in_memory()
+        && !table.params.contains_key(ancho_core::table_options::COPIES_FILES)
         && !table.is_relayout_copy()
         && table.name.outbox_owner().is_none()
         && state.relayout(table.id).is_none_or(|job| !job.is_active())

@@ -133,6 +133,25 @@ pub struct SetPartition {
     pub files: Vec<Uuid>,
 }
 
+/// A set with the field of cluster version 4. Older mirrors skip it, whereas they would reject it in `partition_spec`.
+#[derive(Serialize)]
+struct SetWithLayout<'a> {
+    #[serde(flatten)]
+    set: &'a SnapshotSet,
+    /// The expression of the table's automatic layout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    automatic_layout: Option<String>,
+}
+
+fn automatic_layout(bytes: &[u8]) -> Result<Option<String>> {
+    #[derive(Deserialize)]
+    struct Layout {
+        automatic_layout: Option<String>,
+    }
+    let layout: Layout = serde_json::from_slice(bytes).map_err(|e| Error::corrupt(format!("it is no {WHAT}: {e}")))?;
+    Ok(layout.automatic_layout)
+}
+
 impl SnapshotSet {
     /// Reads a set and checks that its parts fit its sums.
     ///
@@ -154,8 +173,38 @@ impl SnapshotSet {
     /// Also `Unsupported` for a field of a newer release.
     pub fn decode_complete(bytes: &[u8]) -> Result<Self> {
         let decoded = Self::decode(bytes)?;
-        newer::check_complete(WHAT, bytes, &decoded)?;
+        let known = SetWithLayout { set: &decoded, automatic_layout: automatic_layout(bytes)? };
+        newer::check_complete(WHAT, bytes, &known)?;
         Ok(decoded)
+    }
+
+    /// How the rows of the set that was decoded from `bytes` are partitioned. `None` for an automatic layout that it does not
+    /// state, or that this release does not know.
+    ///
+    /// # Errors
+    /// `Corrupt` if the bytes are no set.
+    #[doc(hidden)]
+    pub fn layout(&self, bytes: &[u8]) -> Result<Option<PartitionSpec>> {
+        let mut spec = self.partition_spec.clone();
+        if let Some(expression) = automatic_layout(bytes)? {
+            spec.expressions.push(expression);
+            if spec.auto_layout().is_none() {
+                return Ok(None);
+            }
+        }
+        let fits = self.partitions.iter().all(|partition| spec.allows(&partition.key));
+        Ok(fits.then_some(spec))
+    }
+
+    /// As [`encode`](Self::encode), with the table's `layout` if that is automatic.
+    ///
+    /// # Errors
+    /// As [`encode`](Self::encode).
+    #[doc(hidden)]
+    pub fn encode_with_layout(&self, layout: &PartitionSpec) -> Result<Vec<u8>> {
+        let automatic_layout = layout.auto_layout().and_then(|_| layout.expressions.first().cloned());
+        serde_json::to_vec(&SetWithLayout { set: self, automatic_layout })
+            .map_err(|e| Error::internal(format!("writing the set of a snapshot: {e}")))
     }
 
     /// As bytes.
@@ -170,6 +219,22 @@ impl SnapshotSet {
 #[cfg(test)]
 mod tests {
     use super::{super::FORMAT, *};
+
+    #[test]
+    fn an_automatic_layout_is_stored_beside_the_declared_one() {
+        let stored = include_str!("../../../../../integration/fixtures/snapshot_set_4/set.json").trim_end().as_bytes();
+        let set = SnapshotSet::decode_complete(stored).unwrap();
+        let layout = set.layout(stored).unwrap().unwrap();
+        assert_eq!(layout.expressions, [r#"auto_bucket(16, "k")"#]);
+        assert!(set.partition_spec.expressions.is_empty());
+        assert_eq!(set.encode_with_layout(&layout).unwrap(), stored);
+
+        let older = set.encode().unwrap();
+        assert_eq!(set.layout(&older).unwrap(), None);
+        assert_eq!(set.encode_with_layout(&set.partition_spec).unwrap(), older);
+        let newer = String::from_utf8_lossy(stored).replace("auto_bucket", "auto_range");
+        assert_eq!(set.layout(newer.as_bytes()).unwrap(), None);
+    }
 
     #[test]
     fn a_set_whose_parts_do_not_fit_is_refused() {

@@ -67,6 +67,9 @@ const CAYENNE_PK_CONFLICT_DETECTION: &str = "cayenne_pk_conflict_detection";
 pub const IN_MEMORY: &str = "in_memory";
 /// The parameter that bounds such a table.
 pub const MEMORY_LIMIT: &str = "cayenne_memory_limit_mb";
+/// The parameter of a mirror that copies the publisher's files, and so neither compacts nor repartitions by itself. Users cannot set it.
+#[doc(hidden)]
+pub const COPIES_FILES: &str = "snapshots_copy_files";
 /// The table options that say where snapshots of the table go; datasets have them as keys of their acceleration.
 pub const SNAPSHOTS_LOCATION: &str = "snapshots_location";
 /// How that place is reached: a JSON object of texts, by the names that datasets have for them.
