@@ -6,10 +6,13 @@ use ancho_common::{
     ids::PartitionId,
     node_calls::{self, NodeCalls, decode, encode},
     plan::channels::Channels,
-    scrub::{RepairSources, SOURCES_CALL, STATUS_CALL, ScrubStatus},
-    snapshot::{SnapshotLocation, names},
+    scrub::{PackedSources, RepairSources, SOURCES_CALL, STATUS_CALL, ScrubStatus},
+    snapshot::{SnapshotLocation, names, pack},
 };
-use ancho_control::{raft::RaftNode, state::ClusterState};
+use ancho_control::{
+    raft::RaftNode,
+    state::{ClusterState, JournalEntry},
+};
 use ancho_planner::catalog::scrub::{ScrubReport, ScrubReports};
 use bytes::Bytes;
 use futures::future::join_all;
@@ -25,11 +28,17 @@ pub(crate) fn serve(node: RaftNode, calls: &NodeCalls) {
     });
 }
 
-fn sources(state: &ClusterState, id: PartitionId) -> Result<RepairSources> {
+fn sources(state: &ClusterState, id: PartitionId) -> Result<PackedSources> {
     let unknown = || Error::not_found(format!("partition id {id} does not exist"));
     let (table, partition) = state.find_partition(id).ok_or_else(unknown)?;
     let mut places: Vec<(&SnapshotLocation, String)> = Vec::new();
+    let mut manifests = Vec::new();
     if let Some(journal) = &partition.journal {
+        manifests.push(&journal.checkpoint.manifest);
+        manifests.extend(journal.entries.iter().filter_map(|entry| match entry {
+            JournalEntry::Write(_, manifest) => Some(manifest),
+            JournalEntry::Alter(..) => None,
+        }));
         places.push((&journal.location, names::journal(&state.cluster_id, id)));
     }
     // Snapshots in one folder share their files.
@@ -42,11 +51,13 @@ fn sources(state: &ClusterState, id: PartitionId) -> Result<RepairSources> {
     // A location has no part that JSON cannot hold.
     let folders = places.into_iter().map(|(at, folder)| (serde_json::to_string(at).unwrap_or_default(), folder));
     let owners = partition.owners.iter().filter_map(|owner| state.executors.get(owner));
-    Ok(RepairSources {
+    let sources = RepairSources {
         owners: owners.map(|executor| (executor.id.clone(), executor.url.clone())).collect(),
         folders: folders.collect(),
         reloads: table.is_reloadable(),
-    })
+    };
+    manifests.retain(|manifest| pack::locate(&manifest.key).is_some());
+    Ok(PackedSources { sources, manifests: manifests.into_iter().cloned().collect() })
 }
 
 /// Where a session gets the rows of `system.scrubs` and `system.scrub_findings`.

@@ -2,19 +2,23 @@
 use std::{collections::HashMap, future::ready, sync::Arc};
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
     node_calls::{NodeCalls, decode, encode},
+    plan::host::ScanPartition,
     snapshot::journal_calls::{
-        DUE_CALL, DuePartitions, JournalPart, JournalUpload, JournaledTables, UPLOAD_CALL, UploadedPart,
+        DUE_CALL, DuePartitions, JournalPart, JournalUpload, JournaledTables, Purpose, UPLOAD_CALL, UploadedPart,
     },
 };
 use ancho_proto::v1 as proto;
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::PartitionHost;
-use crate::{ids::write_id, snapshots::Uploader};
+use crate::{
+    ids::write_id,
+    snapshots::{Background, Packer, Prepared, Uploader},
+};
 
 /// Partitions of one call that are worked on at a time.
 const PARTS_AT_ONCE: usize = 16;
@@ -49,34 +53,68 @@ impl PartitionHost {
 
     async fn upload_journals(self: Arc<Self>, body: Bytes) -> Result<Bytes> {
         let upload: JournalUpload = decode(&body)?;
-        let mut work = Vec::new();
-        for part in &upload.parts {
-            work.push(self.upload_part(&upload, part));
-        }
-        let uploaded: Result<Vec<_>> = stream::iter(work).buffer_unordered(PARTS_AT_ONCE).try_collect().await;
-        encode(&uploaded.map_err(|e| self.excuse(e))?.into_iter().flatten().collect::<Vec<_>>())
+        encode(&self.pack(&upload).await.map_err(|e| self.excuse(e))?)
     }
 
-    async fn upload_part(&self, upload: &JournalUpload, part: &JournalPart) -> Result<Option<UploadedPart>> {
-        self.writable(part.partition, part.epoch, None).await?;
+    async fn pack(&self, upload: &JournalUpload) -> Result<Vec<UploadedPart>> {
+        let write = match upload.purpose {
+            Purpose::Write(write) => Some(write),
+            Purpose::Backup | Purpose::Checkpoint { .. } => None,
+        };
+        let mut packer = Packer::new(self.snapshots().store(&upload.location)?, upload.packs.clone(), write);
+        let mut work = Vec::new();
+        for part in &upload.parts {
+            work.push(self.prepare_part(upload, part).boxed());
+        }
+        let mut shares = stream::iter(work).buffer_unordered(PARTS_AT_ONCE);
+        while let Some(share) = shares.try_next().await? {
+            if let Some(prepared) = share {
+                packer.add(prepared).await?;
+            }
+        }
+        packer.finish().await
+    }
+
+    async fn prepare_part(&self, upload: &JournalUpload, part: &JournalPart) -> Result<Option<Prepared>> {
+        let (id, epoch, version) = (part.partition, part.epoch, part.version);
+        // Any replica can upload a backup.
+        if upload.purpose != Purpose::Backup {
+            self.writable(id, epoch, None).await?;
+        }
         let recorded = part.recorded.as_ref().map(proto::StoredObject::from);
+        let partition = self.reached(id, epoch, version, part.made_by).await?;
         let uploader = Uploader {
-            journal: self.journal_of(part.partition)?,
-            partition: self.reached(part.partition, part.epoch, part.version, part.made_by).await?,
+            journal: self.journal_of(id)?,
+            partition,
             store: self.snapshots().store(&upload.location)?,
             committed: self.snapshots().trusted(recorded.as_ref()),
             location: upload.location.clone(),
             folder: part.folder.clone(),
         };
-        Ok(uploader.catch_up(self.snapshots(), &part.writes).await?.map(|made| UploadedPart {
-            partition: part.partition,
-            checkpoint: made.manifest.clone(),
-            version: made.contents.version,
-            generation: made.generation,
-        }))
+        let era = uploader.begin(upload.params_version, part.recorded.as_ref(), upload.renews);
+        let background = |with_indexes: bool| Background { snapshots: self.snapshots(), with_indexes };
+        match upload.purpose {
+            Purpose::Write(write) => {
+                let (manifest, files) = self.export_staged(id, epoch, write).await?;
+                let renews = upload.renews || part.recorded.is_none();
+                uploader.prepare_write(era, manifest.without_cold_files(), &files, renews).await.map(Some)
+            }
+            Purpose::Backup => {
+                let wanted = ScanPartition { partition: id, epoch, version, write_id: part.made_by, staged: None };
+                let pin = self.pin(&wanted).await?;
+                let prepared = uploader.prepare_version(era, pin, background(true)).await;
+                if prepared.as_ref().is_err_and(|error| error.kind == ErrorKind::Corrupt) {
+                    self.verify(&[id]).await?;
+                }
+                prepared.map(Some)
+            }
+            Purpose::Checkpoint { with_indexes } => {
+                uploader.prepare_if_due(era, &part.writes, background(with_indexes)).await
+            }
+        }
     }
 
-    /// Brings a sealed write into the journal, and answers once it is there.
+    /// Brings a sealed write into the journal, and answers once it is there. For clusters below version 4.
     ///
     /// # Errors
     /// As [`export_staged`](Self::export_staged); `Unavailable` where the store does not answer.

@@ -3,7 +3,14 @@
 //!
 //! A checkpoint serves many writes. A write waits for a new one only if it deletes rows of a file that compaction has made since;
 //! otherwise the next is made when the journal has grown, or when the leader asks for one that is due.
+//!
+//! * `known` – what the store has, and when a checkpoint is due; pure
+//! * `prepare` – a partition's share of a pack; `packer`: the pack. Below cluster version 4, everything is an object of its own
+//! * `repair` – finds a file in the packs of a journal
 mod known;
+mod packer;
+mod prepare;
+mod repair;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -14,15 +21,23 @@ use std::{
 use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::WriteId,
-    snapshot::{SnapshotStore, StoredObject, names},
+    snapshot::{
+        SnapshotStore, StoredObject, names,
+        pack::{self, Addresses},
+    },
 };
 use ancho_proto::v1 as proto;
+use bytes::Bytes;
 use cayenne::{FileSource, ManifestFile, Partition, PartitionManifest, PinnedVersion, StagedManifest};
 use futures::future::try_join3;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
 use self::known::{Checkpoint, Contents, Known};
+pub(crate) use self::{
+    packer::{Packer, Prepared},
+    prepare::Background,
+};
 use super::{
     Snapshots,
     upload::{objects_of, upload_files},
@@ -62,7 +77,7 @@ pub(crate) struct Uploader {
 }
 
 impl Uploader {
-    /// Uploads a sealed write, and a checkpoint from which it can be replayed.
+    /// Uploads a sealed write, and a checkpoint from which it can be replayed, without a pack.
     pub(crate) async fn append(
         self,
         write: WriteId,
@@ -79,7 +94,7 @@ impl Uploader {
         self.known(|known| known.add_written(manifest.files.iter().map(|file| file.id)));
         if self.known(|known| known.claim_checkpoint(manifest.version)) {
             tokio::spawn(async move {
-                if let Err(error) = self.checkpoint(None).await {
+                if let Err(error) = self.checkpoint().await {
                     tracing::warn!(folder = self.folder, %error, "a journal grows until a checkpoint can be made");
                 }
             });
@@ -92,24 +107,6 @@ impl Uploader {
         })
     }
 
-    /// Uploads a checkpoint if one is due. `writes` are the entries of the journal.
-    pub(crate) async fn catch_up(
-        &self,
-        snapshots: &Snapshots,
-        writes: &[StoredObject],
-    ) -> Result<Option<Arc<Checkpoint>>> {
-        self.read_recorded().await?;
-        let pin = self.partition.pin(None).map_err(not_exported)?;
-        self.read_writes(&pin, writes).await?;
-        if !self.journal.is_due(&self.location, &pin) {
-            return Ok(None);
-        }
-        match self.known(|known| known.checkpoint_of((pin.version(), pin.generation()))) {
-            Some(unrecorded) => Ok(Some(unrecorded)),
-            None => self.checkpoint(Some(snapshots)).await.map(Some),
-        }
-    }
-
     fn known<T>(&self, look: impl FnOnce(&mut Known) -> T) -> T {
         self.journal.at(&self.location, look)
     }
@@ -117,20 +114,20 @@ impl Uploader {
     async fn checkpoint_for(&self, write: &StagedManifest, least_version: u64) -> Result<Arc<Checkpoint>> {
         match self.known(|known| known.suiting(write, least_version)) {
             Some(checkpoint) => Ok(checkpoint),
-            None => self.checkpoint(None).await,
+            None => self.checkpoint().await,
         }
     }
 
-    /// Uploads the current version. One that no write waits for takes its turn among the `background` uploads.
-    async fn checkpoint(&self, background: Option<&Snapshots>) -> Result<Arc<Checkpoint>> {
+    /// Uploads the current version.
+    async fn checkpoint(&self) -> Result<Arc<Checkpoint>> {
         let begun = Instant::now();
         let pin = self.partition.pin(None).map_err(not_exported)?;
         let manifest = pin.export().await.map_err(not_exported)?.without_cold_files();
         self.read_recorded().await?;
-        self.put_missing(&pin, manifest.files.iter().collect(), background).await?;
+        self.put_missing(&pin, manifest.files.iter().collect(), None).await?;
         let key = names::checkpoint(&self.folder, Uuid::now_v7());
         let object = self.put(key, manifest.encode().map_err(not_exported)?).await?;
-        let contents = Arc::new(contents_of(&object, &manifest));
+        let contents = Arc::new(contents_of(&object, &manifest, &Addresses::new()));
         let made = Arc::new(Checkpoint { manifest: object, generation: manifest.generation, contents, begun });
         self.known(|known| known.add_checkpoint(&made));
         Ok(made)
@@ -140,10 +137,9 @@ impl Uploader {
     async fn read_recorded(&self) -> Result<()> {
         let contents = match &self.committed {
             Some(object) if self.known(|known| known.recognize(&object.key)) => return Ok(()),
-            Some(object) => {
-                let manifest = self.read(object).await?.and_then(|json| PartitionManifest::decode(&json).ok());
-                manifest.map(|manifest| contents_of(object, &manifest))
-            }
+            Some(object) => self.read(object).await?.and_then(|(json, packed)| {
+                PartitionManifest::decode(&json).ok().map(|manifest| contents_of(object, &manifest, &packed))
+            }),
             None => None,
         };
         self.known(|known| known.set_recorded(contents));
@@ -161,20 +157,21 @@ impl Uploader {
             if unknown.is_empty() {
                 break;
             }
-            let manifest = self.read(object).await?.and_then(|json| StagedManifest::decode(&json).ok());
-            let ids = manifest.into_iter().flat_map(|manifest| manifest.files).map(|file| file.id);
+            let Some((json, packed)) = self.read(object).await? else { continue };
+            let ids = StagedManifest::decode(&json).into_iter().flat_map(|manifest| manifest.files).map(|file| file.id);
             let ids: Vec<Uuid> = ids.filter(|id| unknown.remove(id)).collect();
             self.known(|known| {
                 known.add_written(ids.iter().copied());
-                known.add_objects(ids);
+                known.add_objects(ids.into_iter().filter(|id| !packed.contains_key(id)));
             });
         }
         Ok(())
     }
 
     /// `None` for a manifest that is damaged.
-    async fn read(&self, manifest: &StoredObject) -> Result<Option<bytes::Bytes>> {
-        match self.store.read_checked(manifest).await {
+    async fn read(&self, manifest: &StoredObject) -> Result<Option<(Bytes, Addresses)>> {
+        let read = self.store.read_checked(manifest).await;
+        match read.and_then(|json| pack::addresses(&manifest.key, &json).map(|packed| (json, packed))) {
             Err(error) if error.kind == ErrorKind::Corrupt => {
                 tracing::warn!(%error, "a manifest of a journal is damaged; its files are uploaded again");
                 Ok(None)
@@ -190,7 +187,7 @@ impl Uploader {
         Ok(object)
     }
 
-    /// Uploads those of a checkpoint's files that the journal's folder lacks.
+    /// Uploads those of a checkpoint's files that the journal's folder lacks. In the `background`, they wait for their turn.
     async fn put_missing(
         &self,
         source: &dyn FileSource,
@@ -220,9 +217,10 @@ impl Uploader {
     }
 }
 
-fn contents_of(object: &StoredObject, manifest: &PartitionManifest) -> Contents {
+fn contents_of(object: &StoredObject, manifest: &PartitionManifest, packed: &Addresses) -> Contents {
     let files: BTreeMap<Uuid, u64> = manifest.files.iter().map(|file| (file.id, file.bytes)).collect();
-    Contents { key: object.key.clone(), version: manifest.version, files, objects: objects_of(manifest).collect() }
+    let objects = objects_of(manifest).filter(|id| !packed.contains_key(id)).collect();
+    Contents { key: object.key.clone(), version: manifest.version, rows: manifest.rows, files, objects }
 }
 
 fn not_exported(error: cayenne::Error) -> Error {

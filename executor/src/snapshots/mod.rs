@@ -36,7 +36,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub(crate) use self::{
-    journal::{Journal, Uploader},
+    journal::{Background, Journal, Packer, Prepared, Uploader},
     restore::{Restore, Wanted, newest_version},
     stores::as_io,
     upload::{arrived, files_of, objects_of, upload_files, upload_missing_metadata, upload_runs},
@@ -118,6 +118,7 @@ impl Snapshots {
         Ok(Arc::new(StoredFiles {
             store: self.store(location)?,
             folder: folder.to_owned(),
+            packed: Mutex::default(),
             throttle: Arc::clone(&self.stores.throttle),
             remote: cache.map(|cache| RemoteSource { cache: Arc::clone(cache), folder: at }),
         }))
@@ -128,7 +129,7 @@ impl Snapshots {
         self.files_through(location, folder, None)
     }
 
-    /// The same, for the repair of a file.
+    /// The same, as any source.
     pub(crate) fn file_source(&self, location: &str, folder: &str) -> Result<Arc<dyn cayenne::FileSource>> {
         Ok(self.files(location, folder)?)
     }

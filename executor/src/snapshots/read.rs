@@ -49,7 +49,7 @@ impl Snapshots {
         // A cache without room: each block is read once.
         let cache = DiskCache::new(Arc::clone(&self.stores) as _);
         let source = self.files_through(&request.location, &request.folder, Some(&cache))?;
-        let bytes = source.store.read_checked(&request.part.manifest).await?;
+        let bytes = source.read_manifest(&request.part.manifest).await?;
         let manifest = PartitionManifest::decode(&bytes).map_err(|e| from_storage("reading a manifest", e))?;
         // Their runs would be fetched whole.
         let manifest = PartitionManifest { runs: Vec::new(), ..manifest };

@@ -18,7 +18,7 @@ pub(super) async fn replay(
         let (write, version) = (write_id(&entry.write_id)?, partition.version() + 1);
         let failed = |e| from_store(&format!("replaying version {version}"), e);
         if let Some(object) = &entry.manifest {
-            let json = source.store.read_checked(&object.into()).await?;
+            let json = source.read_manifest(&object.into()).await?;
             let manifest = StagedManifest::decode(&json).map_err(failed)?;
             partition.stage_copy(&manifest, Arc::clone(source) as _, options).await.map_err(failed)?;
         } else {

@@ -203,7 +203,7 @@ impl Job {
         let cache = Some(&snapshots.disk_cache)
             .filter(|_| self.wanted.opens_early && std::ptr::eq(start, snapshot) && !is_doubted);
         let source = snapshots.files_through(&start.location, &start.folder, cache)?;
-        let manifest = PartitionManifest::decode(&source.store.read_checked(object).await?).map_err(failed)?;
+        let manifest = PartitionManifest::decode(&source.read_manifest(object).await?).map_err(failed)?;
         if (manifest.partition_id, manifest.version) != (partition.0, start.version) {
             return Err(Error::corrupt(format!(
                 "{} is of partition id {} at version {}, not at version {}",

@@ -2,12 +2,13 @@
 use std::{io, ops::Range, sync::Arc};
 
 use ancho_common::{
-    error::Error,
-    snapshot::{SnapshotStore, names},
+    error::{Error, Result},
+    snapshot::{SnapshotStore, StoredObject, names, pack},
 };
 use ancho_macros::async_trait;
 use bytes::Bytes;
 use cayenne::{FileSource, ManifestFile, ManifestRun, transfer::RemoteSource};
+use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::stores::read_range;
@@ -19,6 +20,8 @@ pub(super) struct StoredFiles {
     pub(super) store: SnapshotStore,
     /// The folder of the table's snapshots.
     pub(super) folder: String,
+    /// The files in packs, of the manifests that were read.
+    pub(super) packed: Mutex<pack::Addresses>,
     pub(super) throttle: Arc<Throttle>,
     pub(super) remote: Option<RemoteSource>,
 }
@@ -39,12 +42,21 @@ impl FileSource for StoredFiles {
 }
 
 impl StoredFiles {
+    /// Reads a manifest, and notes which of its files are in packs.
+    pub(super) async fn read_manifest(&self, manifest: &StoredObject) -> Result<Bytes> {
+        let json = self.store.read_checked(manifest).await?;
+        let addresses = pack::addresses(&manifest.key, &json)?;
+        self.packed.lock().extend(addresses);
+        Ok(json)
+    }
+
     async fn read_object(&self, id: Uuid, range: Range<u64>) -> io::Result<Bytes> {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
         self.throttle.take(range.end - range.start).await;
-        let bytes = read_range(&self.store, &names::file(&self.folder, id), range).await?;
+        let key = self.packed.lock().get(&id).cloned().unwrap_or_else(|| names::file(&self.folder, id));
+        let bytes = read_range(&self.store, &key, range).await?;
         metrics::counter!(metric::RESTORED_BYTES).increment(bytes.len() as u64);
         Ok(bytes)
     }

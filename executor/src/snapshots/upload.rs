@@ -41,10 +41,7 @@ pub(crate) async fn upload_files(
                 store.write_file(&object, download.0.clone()).await?;
             }
         } else {
-            // It may have no file of its own.
-            let bytes = source.read(file, 0..file.bytes).await.map_err(|e| unreadable(file, &e))?;
-            object.check(&bytes).map_err(|e| e.context(&format!("data file {} is damaged", file.name())))?;
-            store.write(&object.key, bytes).await?;
+            store.write(&object.key, read_small(source, file).await?).await?;
         }
         arrived(store, &object).await?;
         if file.bytes > LARGEST_TAIL_FILE { upload_metadata(store, folder, partition, file.id).await } else { Ok(()) }
@@ -72,6 +69,14 @@ pub(crate) async fn upload_missing_metadata(store: &SnapshotStore, folder: &str,
         }
     }
     Ok(())
+}
+
+/// The checked bytes of a small data file, which may have no file of its own.
+pub(super) async fn read_small(source: &dyn FileSource, file: &ManifestFile) -> Result<bytes::Bytes> {
+    let bytes = source.read(file, 0..file.bytes).await.map_err(|e| unreadable(file, &e))?;
+    let object = StoredObject { key: file.name(), bytes: file.bytes, sha256: file.sha256.to_string() };
+    object.check(&bytes).map_err(|e| e.context(&format!("data file {} is damaged", file.name())))?;
+    Ok(bytes)
 }
 
 pub(super) fn unreadable(file: &ManifestFile, error: &std::io::Error) -> Error {

@@ -119,7 +119,7 @@ fn kind_of(directory: &Path) -> Directory {
 fn has_store_layout(path: &Path) -> bool {
     let names: Vec<&str> = path.iter().map(|name| name.to_str().unwrap_or_default()).collect();
     names.windows(3).any(|names| match *names {
-        [STORE_ROOT, "catalog" | "journals" | "cold", cluster] => Uuid::try_parse(cluster).is_ok(),
+        [STORE_ROOT, "catalog" | "journals" | "packs" | "cold", cluster] => Uuid::try_parse(cluster).is_ok(),
         [STORE_ROOT, table, entry] if table.starts_with("dataset=") => {
             ["metadata.json", "sets", "files"].contains(&entry) || entry.starts_with("layout=")
         }
@@ -134,7 +134,7 @@ mod tests {
     use ancho_common::{
         cold_tier,
         ids::{PartitionId, TableId},
-        snapshot::names,
+        snapshot::{names, pack},
     };
 
     use super::*;
@@ -151,7 +151,11 @@ mod tests {
         let mut stored = StoredFiles::new(&ClusterState::default(), &[at("audit.log")], &opened);
         let (id, table) = (Uuid::new_v4(), names::dataset_folder("t"));
         let cluster = id.to_string();
-        let folders = [names::journal(&cluster, PartitionId(1)), cold_tier::folder(&cluster, TableId(1))];
+        let folders = [
+            names::journal(&cluster, PartitionId(1)),
+            pack::folder(&cluster, TableId(1)),
+            cold_tier::folder(&cluster, TableId(1)),
+        ];
         for key in [names::file(&table, id), names::head(&table), names::set(&table, id)].iter().chain(&folders) {
             assert!(stored.contains(&at("copy").join(key)), "{key}");
         }

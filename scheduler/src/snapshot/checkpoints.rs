@@ -25,7 +25,7 @@ use ancho_control::{
 use futures::future::join_all;
 use tokio::task::{Id, JoinSet};
 
-use super::journal_uploads::{self, location_json};
+use crate::write::journal_uploads::{self, location_json};
 
 pub(crate) const DUTY: &str = "checkpoints";
 const ASK_EVERY: Duration = Duration::from_secs(2);
@@ -101,7 +101,8 @@ async fn checkpoint(node: RaftNode, channels: Channels, (url, id): Place, due: V
     let state: Arc<ClusterState> = node.state();
     let Some(table) = state.tables.get(&id) else { return Ok(()) };
     let Some(location) = state.checkpoint_location(table) else { return Ok(()) };
-    let mut upload = journal_uploads::request(&location, Purpose::Checkpoint)?;
+    let purpose = Purpose::Checkpoint { with_indexes: state.journals_async(table) };
+    let mut upload = journal_uploads::request(&state, table, &location, purpose)?;
     for partition in &due {
         let Some(partition) = table.partitions.get(partition) else { continue };
         let primary = partition.owners.first().and_then(|owner| state.serving(owner, partition));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::PartitionId,
-    snapshot::{SetPartition, SnapshotSet, SnapshotStore, StoredObject, names, newer, store::Listed},
+    snapshot::{SetPartition, SnapshotSet, SnapshotStore, StoredObject, names, newer, pack, store::Listed},
 };
 use ancho_control::state::PublishedSnapshot;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -48,6 +48,9 @@ pub(super) struct File {
     pub(super) id: Uuid,
     bytes: u64,
     sha256: String,
+    /// Its key in a pack.
+    #[serde(skip)]
+    pub(super) packed: Option<String>,
 }
 
 impl File {
@@ -112,6 +115,8 @@ pub(super) fn files_in(key: &str, json: &[u8]) -> Result<Vec<File>> {
         files: Vec<File>,
         #[serde(default)]
         runs: Vec<File>,
+        #[serde(default)]
+        packed: pack::Addresses,
         #[serde(flatten)]
         others: BTreeMap<String, IgnoredAny>,
     }
@@ -121,9 +126,12 @@ pub(super) fn files_in(key: &str, json: &[u8]) -> Result<Vec<File>> {
         let found = format!("manifest {key} has format {format}, and this release reads format {MANIFEST_FORMAT}");
         return Err(newer::refusal(&found));
     }
-    let Manifest { files, runs, others } = serde_json::from_slice(json).map_err(corrupt)?;
+    let Manifest { mut files, runs, mut packed, others } = serde_json::from_slice(json).map_err(corrupt)?;
     if let Some(field) = others.keys().find(|field| !MANIFEST_FIELDS.contains(&field.as_str())) {
         return Err(newer::refusal(&format!("manifest {key} has the unknown field `{field}`")));
+    }
+    for file in &mut files {
+        file.packed = packed.remove(&file.id);
     }
     // Short runs are in the manifest itself.
     Ok(files.into_iter().chain(runs).filter(|file| !file.id.is_nil()).collect())

@@ -17,7 +17,7 @@
 //! * `inventory` – whether what a snapshot names is there; `verify`: and unchanged
 //! * `history` – former versions of journals; `filed`: the snapshots of a name; `past`: both, for the planner
 //! * `metrics` – what is counted
-//! * `backups` – journals that follow the commits of their tables; `checkpoints`: and their compactions; `journal_uploads`: the call for both
+//! * `backups` – journals that follow the commits of their tables; `checkpoints`: and their compactions
 pub mod automatic;
 pub(crate) mod backups;
 pub(crate) mod checkpoints;
@@ -27,7 +27,6 @@ mod due;
 pub(crate) mod filed;
 pub(crate) mod history;
 mod inventory;
-pub(crate) mod journal_uploads;
 pub mod journals;
 mod lease;
 pub(crate) mod metrics;

@@ -20,6 +20,7 @@ mod gaps;
 pub(crate) mod generated;
 mod growing;
 pub(crate) mod held;
+pub(crate) mod journal_uploads;
 pub(crate) mod keys;
 mod literal;
 pub mod load;

@@ -4,9 +4,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
-    ids::ExecutorId,
+    ids::{ExecutorId, PartitionId},
     plan::{router::Route, write::WriteTarget},
-    snapshot::{SnapshotLocation, StoredObject, names},
+    release::ClusterVersion,
+    snapshot::{
+        SnapshotLocation, StoredObject,
+        journal_calls::{JournalUpload, Purpose, UploadedPart},
+        names,
+    },
     trace,
 };
 use ancho_control::{
@@ -20,6 +25,8 @@ use futures::future::join;
 use super::{
     Writer,
     calls::{Calls, finish_all},
+    journal_uploads,
+    owners::said_by,
     reroute::Needs,
 };
 
@@ -38,22 +45,29 @@ impl Writer {
         let Some(table) = state.tables.get(&target.table_id) else { return Ok(()) };
         let location = state.journal_location(&table.params)?;
         let needs = Needs::Epochs(parts.iter().map(|part| (part.partition, part.epoch)).collect());
-        let mut protecting = Vec::new();
-        for part in parts {
-            if let Some(partition) = table.partitions.get(&part.partition).filter(|p| p.epoch == part.epoch) {
-                let uploading = self.upload(calls, &state, target, partition, location.as_ref());
-                let both = join(self.replicate(calls, &state, target, partition), uploading);
-                protecting.push(async move {
-                    let (followers, uploaded) = both.await;
-                    part.protection = Protection { followers: followers?, uploaded: uploaded? };
-                    Ok::<_, Error>(())
-                });
-            }
+        let mut partitions = Vec::new();
+        for part in parts.iter() {
+            partitions.extend(table.partitions.get(&part.partition).filter(|p| p.epoch == part.epoch));
         }
-        let protected = Box::pin(self.rerouting(needs, Box::pin(finish_all(protecting))));
-        let outcome =
-            if location.is_some() { caller.await_store(protected).await } else { caller.unless_gone(protected).await };
-        outcome.map(drop)
+        let mut replicating = Vec::new();
+        for partition in &partitions {
+            replicating.push(self.replicate(calls, &state, target, partition));
+        }
+        let uploading = Box::pin(self.upload_all(calls, &state, (table, target), &partitions, location.as_ref()));
+        let protecting = async {
+            let (followers, uploads) = join(finish_all(replicating), uploading).await;
+            let (followers, mut uploads) = (followers?, uploads?);
+            let mut followers: BTreeMap<_, _> =
+                partitions.iter().map(|partition| partition.id).zip(followers).collect();
+            for part in parts.iter_mut() {
+                if let Some(followers) = followers.remove(&part.partition) {
+                    part.protection = Protection { followers, uploaded: uploads.remove(&part.partition) };
+                }
+            }
+            Ok::<_, Error>(())
+        };
+        let protected = Box::pin(self.rerouting(needs, Box::pin(protecting)));
+        if location.is_some() { caller.await_store(protected).await } else { caller.unless_gone(protected).await }
     }
 
     /// URLs of the executors that a part was sent to, or may have been replicated to.
@@ -110,21 +124,63 @@ impl Writer {
         self.renews_checkpoints || partition.journal_at(location).is_none()
     }
 
-    async fn upload(
+    /// One call for each primary.
+    async fn upload_all(
+        &self,
+        calls: &Calls,
+        state: &ClusterState,
+        (table, target): (&Table, &WriteTarget),
+        partitions: &[&Partition],
+        location: Option<&SnapshotLocation>,
+    ) -> Result<BTreeMap<PartitionId, Uploaded>> {
+        let Some(location) = location else { return Ok(BTreeMap::new()) };
+        if state.cluster_version() < ClusterVersion::V4 {
+            let mut uploading = Vec::new();
+            for partition in partitions {
+                uploading.push(self.upload_unpacked(calls, state, target, partition, location));
+            }
+            return Ok(finish_all(uploading).await?.into_iter().flatten().collect());
+        }
+        let mut empty = journal_uploads::request(state, table, location, Purpose::Write(target.write_id))?;
+        empty.renews = self.renews_checkpoints;
+        let mut uploads: BTreeMap<String, JournalUpload> = BTreeMap::new();
+        for partition in partitions {
+            let Some(primary) = partition.owners.first().and_then(|id| state.executors.get(id)) else { continue };
+            let mut part = journal_uploads::part(state, partition, location);
+            if !self.needs_checkpoint(partition, location) {
+                (part.version, part.made_by) = (0, None);
+            }
+            uploads.entry(primary.url.clone()).or_insert_with(|| empty.clone()).parts.push(part);
+        }
+        let mut uploading = Vec::new();
+        for (url, upload) in &uploads {
+            let call =
+                async move { journal_uploads::send(&self.channels, url, upload).await.map_err(|e| said_by(url, e)) };
+            uploading.push(calls.run(url, call));
+        }
+        let (replies, mut uploaded) = (finish_all(uploading).await?, BTreeMap::new());
+        for UploadedPart { partition, checkpoint: manifest, version, generation, write, .. } in replies.concat() {
+            let (epoch, write) = table.partitions.get(&partition).map(|own| own.epoch).zip(write).ok_or_else(unsaid)?;
+            let checkpoint = Checkpoint { version, epoch, generation, manifest };
+            uploaded.insert(partition, Uploaded { location: location.clone(), checkpoint, write });
+        }
+        Ok(uploaded)
+    }
+
+    async fn upload_unpacked(
         &self,
         calls: &Calls,
         state: &ClusterState,
         target: &WriteTarget,
         partition: &Partition,
-        location: Option<&SnapshotLocation>,
-    ) -> Result<Option<Uploaded>> {
-        let primary = partition.owners.first().and_then(|id| state.executors.get(id));
-        let (Some(location), Some(primary)) = (location, primary) else { return Ok(None) };
+        location: &SnapshotLocation,
+    ) -> Result<Option<(PartitionId, Uploaded)>> {
+        let Some(primary) = partition.owners.first().and_then(|id| state.executors.get(id)) else { return Ok(None) };
         let request = JournalRequest {
             write_id: target.write_id.to_string(),
             partition_id: partition.id.0,
             epoch: partition.epoch,
-            location: serde_json::to_string(location).map_err(|e| Error::internal(e.to_string()))?,
+            location: journal_uploads::location_json(location)?,
             folder: names::journal(&state.cluster_id, partition.id),
             least_version: if self.needs_checkpoint(partition, location) { partition.version } else { 0 },
         };
@@ -134,12 +190,16 @@ impl Writer {
         let reply = calls.run(&primary.url, call).await?;
         let proto::JournalReply { version, generation, checkpoint, write } = reply.into_inner();
         let checkpoint = Checkpoint { version, epoch: partition.epoch, generation, manifest: object(checkpoint)? };
-        Ok(Some(Uploaded { location: location.clone(), checkpoint, write: object(write)? }))
+        Ok(Some((partition.id, Uploaded { location: location.clone(), checkpoint, write: object(write)? })))
     }
 }
 
 fn object(message: Option<proto::StoredObject>) -> Result<StoredObject> {
-    message.as_ref().map(Into::into).ok_or_else(|| Error::internal("an executor does not say what it has uploaded"))
+    message.as_ref().map(Into::into).ok_or_else(unsaid)
+}
+
+fn unsaid() -> Error {
+    Error::internal("an executor does not say what it has uploaded")
 }
 
 /// Whether a write that begins now could be committed, as far as replicas are concerned.

@@ -22,6 +22,17 @@ pub struct RepairSources {
     pub reloads: bool,
 }
 
+/// [`RepairSources`] with a field that older releases skip.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PackedSources {
+    #[serde(flatten)]
+    pub sources: RepairSources,
+    /// The manifests of the journal that are in packs. The journal is the first of the folders.
+    #[serde(default)]
+    pub manifests: Vec<super::snapshot::StoredObject>,
+}
+
 /// Bytes of a data file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileRange {

@@ -278,7 +278,7 @@ impl Scrubber {
         }
         // A read error alone never costs a replica.
         let is_corrupt = failed == FindingState::Unrepaired;
-        if is_corrupt && is_replaceable(&failures, restores(slot), known.reloads) {
+        if is_corrupt && is_replaceable(&failures, restores(slot), known.sources.reloads) {
             if self.give_up(slot, repair.file()) {
                 reasons.push("the whole partition is being replaced".to_owned());
             } else if let Ok(partition) = slot.partition()

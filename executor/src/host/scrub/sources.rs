@@ -6,7 +6,7 @@ use ancho_common::{
     ids::PartitionId,
     node_calls::{self, NodeCalls, decode, encode},
     plan::channels::Channels,
-    scrub::{FileRange, READ_CALL, RepairSources, SOURCES_CALL},
+    scrub::{FileRange, PackedSources, READ_CALL, SOURCES_CALL},
 };
 use ancho_macros::async_trait;
 use bytes::Bytes;
@@ -36,7 +36,7 @@ pub(super) struct Source {
 }
 
 /// Asks the schedulers. An assignment names neither the followers, nor the snapshot of a table that has a journal.
-pub(super) async fn ask(host: &PartitionHost, partition: PartitionId) -> Result<RepairSources> {
+pub(super) async fn ask(host: &PartitionHost, partition: PartitionId) -> Result<PackedSources> {
     let mut outcome = Err(Error::unavailable("no scheduler is known"));
     for url in host.cluster().schedulers() {
         let channel = host.copies.channels().get(&url)?;
@@ -49,7 +49,8 @@ pub(super) async fn ask(host: &PartitionHost, partition: PartitionId) -> Result<
 }
 
 /// The other replicas first, then the object stores.
-pub(super) fn open(host: &PartitionHost, partition: PartitionId, known: &RepairSources) -> Vec<Source> {
+pub(super) fn open(host: &PartitionHost, partition: PartitionId, known: &PackedSources) -> Vec<Source> {
+    let (mut manifests, known) = (known.manifests.clone(), &known.sources);
     let replicas = known.owners.iter().filter(|(executor, _)| executor != host.id()).map(|(executor, url)| {
         let (channels, throttle) = (host.copies.channels().clone(), host.copies.throttle());
         let files: Arc<dyn FileSource> = Arc::new(Replica { channels, url: url.clone(), partition, throttle });
@@ -58,7 +59,7 @@ pub(super) fn open(host: &PartitionHost, partition: PartitionId, known: &RepairS
     let stores = known.folders.iter().map(|(location, folder)| Source {
         origin: Origin::ObjectStore,
         name: format!("{folder} in the object store"),
-        files: host.snapshots.file_source(location, folder),
+        files: host.snapshots.repair_source(location, folder, std::mem::take(&mut manifests)),
     });
     replicas.chain(stores).collect()
 }

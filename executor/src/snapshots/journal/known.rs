@@ -1,11 +1,12 @@
 //! What a primary knows of a partition's journal at one location: which files the store has, and when a checkpoint is due. Pure.
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use ancho_common::snapshot::StoredObject;
+use ancho_common::snapshot::{StoredObject, pack::Addresses};
 use cayenne::{LARGEST_TAIL_FILE, StagedManifest};
 use uuid::Uuid;
 
@@ -20,6 +21,8 @@ const URGENT_BYTES: u64 = 8 << 20;
 const LONGEST_DELAY: Duration = Duration::from_secs(30);
 /// A partition that has not changed for so long gets one for small files too.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
+/// The checkpoints whose keys are remembered.
+const LINEAGE: usize = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct Known {
@@ -31,6 +34,14 @@ pub(super) struct Known {
     written: HashMap<Uuid, Instant>,
     /// Files that were uploaded lately, and when.
     uploads: HashMap<Uuid, Instant>,
+    /// Files that went into packs lately: their keys, and when. An older one is packed again, so that packs can expire.
+    packed: HashMap<Uuid, (String, Instant)>,
+    /// Grows when the packs are forgotten. An upload that began before adds nothing to them.
+    era: u64,
+    /// Of the table, at the last upload.
+    params_version: u64,
+    /// Hashes of the keys of the last checkpoints that were made here or continued.
+    lineage: VecDeque<u64>,
     /// No regular checkpoint is begun before this version.
     next_version: u64,
     /// The version and generation of the last look, and since when they are so.
@@ -55,6 +66,7 @@ pub(crate) struct Checkpoint {
 pub(crate) struct Contents {
     pub(super) key: String,
     pub(crate) version: u64,
+    pub(super) rows: u64,
     /// Its data files, with their lengths.
     pub(super) files: BTreeMap<Uuid, u64>,
     /// The files and runs that are objects in the journal's folder.
@@ -68,6 +80,48 @@ impl Checkpoint {
 }
 
 impl Known {
+    /// Begins an upload that continues the journal with this checkpoint, and returns its era.
+    ///
+    /// A purge deletes packs once it has renewed a journal. So they are forgotten unless the journal goes on as it is known
+    /// here: another replica may have renewed it, and a table's options may have turned it off meanwhile.
+    pub(super) fn begin(&mut self, params_version: u64, continued: Option<&str>) -> u64 {
+        let is_known = continued.is_some_and(|key| self.remember(key));
+        if std::mem::replace(&mut self.params_version, params_version) != params_version || !is_known {
+            (self.checkpoint, self.era) = (None, self.era + 1);
+            self.packed.clear();
+        }
+        self.era
+    }
+
+    /// Returns whether the key of a checkpoint was known before.
+    fn remember(&mut self, key: &str) -> bool {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(key);
+        let is_known = self.lineage.contains(&hash);
+        if !is_known {
+            self.lineage.truncate(LINEAGE - 1);
+            self.lineage.push_front(hash);
+        }
+        is_known
+    }
+
+    /// The key of a file in a pack.
+    pub(super) fn address(&self, id: Uuid) -> Option<String> {
+        self.packed.get(&id).filter(|(_, at)| at.elapsed() < TRUSTED_FOR).map(|(key, _)| key.clone())
+    }
+
+    /// Notes the files and the checkpoint that are in a new pack.
+    pub(super) fn add_pack(&mut self, era: u64, files: Addresses, checkpoint: Option<&Arc<Checkpoint>>) {
+        if era == self.era {
+            self.packed.extend(files.into_iter().map(|(id, key)| (id, (key, Instant::now()))));
+        }
+        if let Some(made) = checkpoint {
+            self.remember(&made.manifest.key);
+            if era == self.era {
+                self.add_checkpoint(made);
+            }
+        }
+    }
+
     fn trusted(&self) -> Option<Arc<Checkpoint>> {
         self.checkpoint.clone().filter(|checkpoint| checkpoint.begun.elapsed() < TRUSTED_FOR)
     }
@@ -141,6 +195,7 @@ impl Known {
         };
         self.written.retain(|id, at| stays(id, *at));
         self.uploads.retain(|id, at| stays(id, *at));
+        self.packed.retain(|id, (_, at)| stays(id, *at));
         (self.next_version, self.behind_since) = (version + CHECKPOINT_EVERY, None);
     }
 
@@ -195,6 +250,22 @@ mod tests {
         (0..60).find(|second| {
             known.is_due((second / write_every, 0), || files(current), start + Duration::from_secs(*second))
         })
+    }
+
+    #[test]
+    fn packs_are_forgotten_whenever_a_purge_may_have_deleted_them() {
+        let add = |known: &mut Known, era| known.add_pack(era, [(Uuid::nil(), "part".to_owned())].into(), None);
+        for (params_version, continued, is_kept) in
+            [(0, Some("own"), true), (0, None, false), (0, Some("foreign"), false), (1, Some("own"), false)]
+        {
+            let mut known = Known::default();
+            let era = known.begin(0, Some("own"));
+            add(&mut known, era);
+            known.begin(params_version, continued);
+            // Of an upload that was in progress.
+            add(&mut known, era);
+            assert_eq!(known.address(Uuid::nil()).is_some(), is_kept, "{params_version}, {continued:?}");
+        }
     }
 
     #[test]

@@ -81,7 +81,7 @@ fn writes_go_on_without_the_store_and_a_restore_gives_the_last_commit_that_it_ha
         ensure!(!printed.contains("AT RISK") && printed.matches("all rows").count() == 2, "{printed}");
 
         // The catalog goes on, so it has commits and columns that the journals lack.
-        let journals = store.path().join("snapshots/v1/journals");
+        let journals = store.path().join("snapshots/v1/packs");
         block(&journals)?;
         insert_into_both(&client, 101, 150).await?;
         client.update("ALTER TABLE twice RENAME COLUMN v TO w").await?;

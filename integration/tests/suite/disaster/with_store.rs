@@ -14,7 +14,7 @@ use anyhow::{Context, ensure};
 use super::{back_up, check_rows, cluster_of, create, entries, insert, lose_schedulers, restore, wait_for_advice};
 
 const FROM: &str = "--from s3://lake/state";
-const JOURNALS: &str = "state/snapshots/v1/journals";
+const PACKS: &str = "state/snapshots/v1/packs";
 
 #[test]
 fn all_rows_come_back_after_a_stale_backup_with_survivors_and_from_the_store_alone() {
@@ -152,10 +152,10 @@ async fn o3_from_the_store_alone(cluster: &mut Processes, server: &S3Server) -> 
     insert(&loser, "b", 900, 999).await?;
     loser.update("DELETE FROM last WHERE k > 15").await?;
     client.update("DELETE FROM last WHERE k > 20").await?;
-    let before = server.keys(JOURNALS).await?;
+    let before = server.keys(PACKS).await?;
     let refused = loser.commit().await;
     ensure!(refused.as_ref().is_err_and(|f| f.kind() == ErrorKind::Conflict), "{refused:?}");
-    ensure!(server.keys(JOURNALS).await?.iter().any(|key| key.contains("/writes/") && !before.contains(key)));
+    ensure!(server.keys(PACKS).await?.iter().any(|key| !before.contains(key)));
     for executor in 0..2 {
         cluster.kill_executor(executor)?;
         fs::remove_dir_all(cluster.executor_dir(executor))?;

@@ -12,7 +12,11 @@ use ancho_integration::{
 };
 use anyhow::{Context, ensure};
 
-use super::{Damage, PATIENCE, contents, damage, files, fill, number, wait_for_rows, wipe};
+use super::{
+    Damage, PATIENCE, contents, damage, fill, number,
+    packs::{checkpoints, flip},
+    wait_for_rows, wipe,
+};
 
 #[test]
 fn n04_n20_what_is_damaged_is_passed_over_and_the_journal_leads_on_from_something_older() {
@@ -21,13 +25,8 @@ fn n04_n20_what_is_damaged_is_passed_over_and_the_journal_leads_on_from_somethin
         let store = tempfile::tempdir()?;
         let mut cluster = ProcessBuilder::default().executors(1).partition_wait(PATIENCE).start().await?;
         let client = cluster.client(0)?;
-        let cases = [
-            ("flipped", ".vortex", Damage::Flipped),
-            ("cut", ".vortex", Damage::Cut),
-            ("removed", ".vortex", Damage::Removed),
-            ("manifest", ".cayenne", Damage::Flipped),
-        ];
-        let journals = |table: &str| store.path().join(table).join("v1/journals");
+        let cases = ["flipped", "cut", "removed", "manifest"];
+        let folder = |table: &str| store.path().join(table);
         let create = async |table: &str, behavior: &str| {
             let options = format!(
                 "snapshots_location = 'file://{}/{table}', snapshots_bootstrap_on_failure_behavior = '{behavior}'",
@@ -37,30 +36,30 @@ fn n04_n20_what_is_damaged_is_passed_over_and_the_journal_leads_on_from_somethin
             client.update(&format!("INSERT INTO {table} SELECT value FROM range(0, 10000)")).await?;
             client.update(&format!("ALTER TABLE {table} SET (durability = 'object_store')")).await
         };
-        for (table, ending, how) in cases.into_iter().chain([("stubborn", ".cayenne", Damage::Flipped)]) {
+        for table in cases.into_iter().chain(["stubborn"]) {
             create(table, if table == "stubborn" { "retry" } else { "fallback" }).await?;
             client.update(&format!("CREATE SNAPSHOT OF {table}")).await?;
-            damage(&journals(table), ending, how)?;
+            let checkpoint = checkpoints(&folder(table))?.remove(0);
+            let (pack, _) = checkpoint.split_once('#').context("a pack")?;
+            match table {
+                // A data file comes first.
+                "flipped" => flip(&folder(table), &format!("{pack}#0+200")),
+                "cut" => damage(&folder(table), pack, Damage::Cut),
+                "removed" => damage(&folder(table), pack, Damage::Removed),
+                _ => flip(&folder(table), &checkpoint),
+            }?;
             client.update(&format!("UPDATE {table} SET k = 5000 WHERE k = 0")).await?;
         }
         // No snapshot, and a journal that has been trimmed to its second checkpoint.
         create("trimmed", "fallback").await?;
-        let stored = || -> anyhow::Result<Vec<String>> {
-            Ok(files(&journals("trimmed"))?.into_keys().filter(|name| name.ends_with(".cayenne")).collect())
-        };
-        for written in 0..40 {
-            // It is made in the background, and only a later write commits it.
-            if written == 35 {
-                wait_until("a second checkpoint", PATIENCE, || async { Ok((stored()?.len() > 1).then_some(())) })
-                    .await?;
-            }
+        for _ in 0..40 {
             client.update("INSERT INTO trimmed VALUES (125)").await?;
         }
-        let checkpoints = stored()?;
-        ensure!(checkpoints.len() == 2, "{checkpoints:?}");
-        damage(&journals("trimmed"), &checkpoints[1], Damage::Cut)?;
+        let trimmed = checkpoints(&folder("trimmed"))?;
+        ensure!(trimmed.len() == 2, "{trimmed:?}");
+        flip(&folder("trimmed"), &trimmed[1])?;
 
-        let tables = || cases.iter().map(|case| case.0).chain(["trimmed"]);
+        let tables = || cases.into_iter().chain(["trimmed"]);
         for fallbacks in [5.0, 0.0] {
             wipe(&mut cluster, 0).await?;
             for table in tables() {
@@ -75,7 +74,7 @@ fn n04_n20_what_is_damaged_is_passed_over_and_the_journal_leads_on_from_somethin
             cluster
                 .log("executor-1")?
                 .lines()
-                .any(|line| line.contains("could not be restored") && line.contains(&checkpoints[1]))
+                .any(|line| line.contains("could not be restored") && line.contains(&trimmed[1]))
         );
         wait_for_rows(
             &client,
@@ -84,7 +83,7 @@ fn n04_n20_what_is_damaged_is_passed_over_and_the_journal_leads_on_from_somethin
         )
         .await?;
         ensure!(!cluster.executor_is_ready(0).await?);
-        damage(&journals("stubborn"), ".cayenne", Damage::Flipped)?;
+        flip(&folder("stubborn"), &checkpoints(&folder("stubborn"))?[0])?;
         ensure!(number(&client, "SELECT sum(k) FROM stubborn").await? == 50_000_000, "it is mended");
         ensure!(cluster.executor_is_ready(0).await?);
         cluster.stop().await

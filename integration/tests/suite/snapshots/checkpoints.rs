@@ -11,7 +11,7 @@ const LARGE: u64 = 1 << 20;
 /// Whether the stored catalog names a checkpoint that is newer than all data files.
 fn is_recorded(root: &Path) -> anyhow::Result<bool> {
     let mut objects = files(root)?;
-    objects.retain(|name, _| [".vortex", ".cayenne"].iter().any(|ending| name.ends_with(ending)));
+    objects.retain(|name, _| [".vortex", ".pack"].iter().any(|ending| name.ends_with(ending)));
     let written = |name: &String| fs::metadata(root.join(name)).and_then(|found| found.modified()).ok();
     let newest = objects.into_keys().max_by_key(written).context("no object")?;
     let names_it =

@@ -170,11 +170,11 @@ fn a_purge_removes_replaced_files_although_an_older_upload_overtakes_its_own() {
         client.update("INSERT INTO t SELECT value FROM range(0, 100)").await?;
         let behind = "system.partitions WHERE NOT journaled";
         wait_for_rows(&client, 0, behind).await?;
-        let replaced = stored_data_files(&server).await?;
+        let replaced = stored_packs(&server).await?;
         ensure!(!replaced.is_empty());
 
         // The upload of the delete names the files that `OPTIMIZE` replaces, and is recorded while the purge's waits.
-        proxy.hold_writes("/checkpoints/");
+        proxy.hold_writes("/packs/");
         client.update("DELETE FROM t WHERE k = 7").await?;
         wait_for_held_writes(&proxy, 1).await?;
         client.update("OPTIMIZE TABLE t").await?;
@@ -186,14 +186,15 @@ fn a_purge_removes_replaced_files_although_an_older_upload_overtakes_its_own() {
         proxy.release_writes(usize::MAX);
         purge.await??;
 
-        let left = stored_data_files(&server).await?;
-        ensure!(left.len() == 1 && !replaced.contains(&left[0]), "{left:?} after {replaced:?}");
+        let left = stored_packs(&server).await?;
+        // Those of the last two renewals.
+        ensure!(left.len() == 2 && left.iter().all(|key| !replaced.contains(key)), "{left:?} after {replaced:?}");
         cluster.stop().await
     });
 }
 
-async fn stored_data_files(server: &S3Server) -> anyhow::Result<Vec<String>> {
-    Ok(server.keys("a").await?.into_iter().filter(|key| key.ends_with(".vortex")).collect())
+async fn stored_packs(server: &S3Server) -> anyhow::Result<Vec<String>> {
+    Ok(server.keys("a").await?.into_iter().filter(|key| key.ends_with(".pack")).collect())
 }
 
 async fn wait_for_held_writes(proxy: &StoreProxy, count: usize) -> anyhow::Result<()> {

@@ -11,6 +11,7 @@ mod faults;
 mod full;
 mod intervals;
 mod mirroring;
+mod packs;
 mod pinning;
 mod publishing;
 mod requests;

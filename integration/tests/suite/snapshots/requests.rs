@@ -7,7 +7,7 @@ use anyhow::ensure;
 use super::{PATIENCE, number};
 
 #[test]
-fn the_metrics_count_each_request_and_a_purge_deletes_in_one() {
+fn the_metrics_count_each_request_and_a_purge_deletes_in_batches() {
     run(async {
         let _turn = turns::shared().await?;
         let server = S3Server::start().await?;
@@ -22,11 +22,12 @@ fn the_metrics_count_each_request_and_a_purge_deletes_in_one() {
         client.update("CREATE SNAPSHOT OF t").await?;
         ensure!(number(&client, "SELECT CAST(sum(k) AS BIGINT) FROM t").await? == 45);
 
-        let journals = "state/snapshots/v1/journals";
+        let journals = "state/snapshots/v1/packs";
         let (objects, before) = (server.keys(journals).await?.len(), proxy.traffic());
         client.update("DROP TABLE t PURGE").await?;
         let (left, deletes) = (server.keys(journals).await?.len(), (proxy.traffic() - before).deletes);
-        ensure!(objects > 20 && (left, deletes) == (0, 1), "{left} of {objects} objects left by {deletes} requests");
+        // One for the packs, and one for the history if that has been written.
+        ensure!(objects >= 10 && left == 0 && deletes <= 2, "{left} of {objects} objects left by {deletes} requests");
 
         wait_until("the metrics to agree with the proxy", PATIENCE, || async {
             let mut counted = Vec::new();

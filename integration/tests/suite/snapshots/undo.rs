@@ -26,6 +26,13 @@ async fn with_store(executors: usize) -> Result<(Cluster, Client)> {
     Ok((cluster, client))
 }
 
+/// The objects of journals and packs below the root of a store, with their lengths.
+fn journal_files(root: &std::path::Path) -> Result<std::collections::BTreeMap<String, u64>> {
+    let mut found = files(root)?;
+    found.retain(|key, _| key.starts_with("journals/") || key.starts_with("packs/"));
+    Ok(found)
+}
+
 async fn refused(client: &Client, sql: &str, kind: ErrorKind) -> Result<()> {
     let outcome = client.update(sql).await;
     ensure!(outcome.as_ref().is_err_and(|failure| failure.kind() == kind), "{sql}: {outcome:?}");
@@ -97,9 +104,8 @@ fn the_history_of_an_asynchronous_journal_survives_the_cluster_and_can_be_purged
     run(async {
         let _turn = turns::shared().await?;
         let store = tempfile::tempdir()?;
-        let (url, journals) =
-            (format!("file://{}", store.path().display()), store.path().join("snapshots/v1/journals"));
-        let bytes = || files(&journals).map(|files| files.values().sum::<u64>());
+        let (url, journals) = (format!("file://{}", store.path().display()), store.path().join("snapshots/v1"));
+        let bytes = || journal_files(&journals).map(|files| files.values().sum::<u64>());
         let start = || ClusterBuilder::default().executors(2).partition_wait(PATIENCE).start();
         let cluster = start().await?;
         let client = cluster.client()?;
@@ -111,7 +117,7 @@ fn the_history_of_an_asynchronous_journal_survives_the_cluster_and_can_be_purged
             wait_for_rows(&client, 0, "system.partitions WHERE NOT journaled").await?;
             let full = bytes()?;
             script(&client, "DELETE FROM p WHERE k > 10; OPTIMIZE TABLE p; PURGE HISTORY OF p").await?;
-            ensure!(bytes()? < full / 2, "{retention}: {:?} of {full} bytes", files(&journals)?);
+            ensure!(bytes()? < full / 2, "{retention}: {:?} of {full} bytes", journal_files(&journals)?);
             client.update(if retention == "0" { "DROP TABLE p PURGE" } else { "DROP TABLE p" }).await?;
         }
 
@@ -121,7 +127,8 @@ fn the_history_of_an_asynchronous_journal_survives_the_cluster_and_can_be_purged
         script(&client, "DELETE FROM t WHERE k > 1; DROP TABLE t").await?;
         wait_until("the history of the delete", PATIENCE, || async {
             let segment = format!("/history/{:020}_", 2);
-            let found = files(&journals)?.into_keys().filter(|key| key.contains(&segment) && key.ends_with(".json"));
+            let found =
+                journal_files(&journals)?.into_keys().filter(|key| key.contains(&segment) && key.ends_with(".json"));
             Ok((found.count() == 4).then_some(()))
         })
         .await?;
@@ -355,12 +362,12 @@ fn a_purge_frees_the_store_and_leaves_what_is_in_use() {
     run(async {
         let _turn = turns::shared().await?;
         let (mut cluster, client) = with_store(1).await?;
-        let journals = cluster.dir().join("store/snapshots/v1/journals");
-        let bytes = || files(&journals).map(|files| files.values().sum::<u64>());
+        let journals = cluster.dir().join("store/snapshots/v1");
+        let bytes = || journal_files(&journals).map(|files| files.values().sum::<u64>());
         fill(&client, "t", 20_000, "").await?;
         let full = bytes()?;
         script(&client, "DELETE FROM t WHERE k > 10; OPTIMIZE TABLE t; PURGE HISTORY OF t").await?;
-        ensure!(bytes()? < full / 4, "{:?} of {full} bytes", files(&journals)?);
+        ensure!(bytes()? < full / 4, "{:?} of {full} bytes", journal_files(&journals)?);
 
         let rows = contents(&client, "t").await?;
         client.update("DROP TABLE t").await?;
@@ -372,7 +379,11 @@ fn a_purge_frees_the_store_and_leaves_what_is_in_use() {
         let purges = "DROP TABLE t; PURGE DROPPED TABLE t; CREATE TABLE t AS SELECT 1 AS k; DROP TABLE t PURGE;
             CREATE SCHEMA s; CREATE TABLE s.t AS SELECT 1 AS k; DROP SCHEMA s CASCADE PURGE";
         script(&client, purges).await?;
-        ensure!(files(&journals)?.keys().all(|key| key.contains("/history/")), "{:?}", files(&journals)?);
+        ensure!(
+            journal_files(&journals)?.keys().all(|key| key.contains("/history/")),
+            "{:?}",
+            journal_files(&journals)?
+        );
         refused(&client, "UNDROP TABLE t", NotFound).await?;
         cluster.stop().await
     });

@@ -240,7 +240,7 @@ mod full {
         let open = client.begin().await?;
         execute(&open, "INSERT INTO t VALUES (-1)").await?;
         execute(&client, "INSERT INTO t SELECT * FROM range(1, 2000)").await?;
-        let journals = store.path().join("snapshots/v1/journals");
+        let journals = store.path().join("snapshots/v1/packs");
         if stops_before_swap {
             // No system table shows a copy's backup, which is taken within a second.
             let waited = "SELECT phase FROM system.relayouts WHERE changed_at < now() - INTERVAL '5 seconds'";

@@ -70,7 +70,7 @@ mod full {
             execute(&client, FILL).await?;
             set_store(&client, store.path()).await?;
             wait_for_journals(&client).await?;
-            let journals = store.path().join("snapshots/v1/journals");
+            let journals = store.path().join("snapshots/v1/packs");
             block(&journals)?;
             execute(&client, GROW).await?;
             swap_waits(&client).await?;

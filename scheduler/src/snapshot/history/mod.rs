@@ -2,23 +2,28 @@
 //!
 //! * `segment` – the stored form
 //! * `read` – a table at a point
-//! * `purge` – removal before the retention is over
+//! * `purge` – removal before the retention is over; `purge_packs`: of packs
 //! * `emptied` – removal of the empty partitions whose history has expired
 //!
 //! The leader moves the queues of the cluster state into segments, and makes drops final when their time is over.
 pub(crate) mod emptied;
 mod purge;
+mod purge_packs;
 mod read;
 mod segment;
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use ancho_common::{
     clock::now_ms,
     error::Result,
     ids::{PartitionId, TableId},
+    release::ClusterVersion,
     snapshot::{SnapshotStore, names},
 };
 use ancho_control::{
@@ -30,12 +35,19 @@ use ancho_control::{
 };
 use futures::{StreamExt, stream};
 
-pub(crate) use self::purge::{make_drops_final, purge_history, remove_journals, stored_checkpoints};
+pub(crate) use self::{
+    purge::{make_drops_final, purge_history, remove_journals, stored_checkpoints},
+    purge_packs::StoredPacks,
+};
 pub(super) use self::{read::table_at, segment::Segment};
 use super::journals::{AT_ONCE, Stores};
 
 /// Time between two segments of a partition that keeps changing.
 const ARCHIVE_EVERY: Duration = Duration::from_secs(10);
+/// Each segment is a request, so a table waits for another round for each so many partitions that have changed.
+const SEGMENTS_PER_ROUND: u32 = 4;
+/// The most rounds that it waits.
+const MAX_SKIPPED_ROUNDS: u32 = 5;
 
 /// The leader's duty.
 pub(crate) async fn run(node: RaftNode) {
@@ -52,9 +64,26 @@ pub(crate) async fn run(node: RaftNode) {
     }
 }
 
-/// Moves the queues of one table, or of all, to the store.
+/// The tables whose queues go to the store now.
+fn due_tables(state: &ClusterState, now_ms: u64) -> BTreeSet<TableId> {
+    // Their number, and the age of the oldest version in them.
+    let mut queues: BTreeMap<TableId, (u32, u64)> = BTreeMap::new();
+    for (_, queue) in state.history_queues() {
+        let oldest = queue.runs.first().and_then(|run| run.spans.first());
+        let (count, age_ms) = queues.entry(queue.table).or_default();
+        *count += 1;
+        *age_ms = oldest.map_or(u64::MAX, |span| now_ms.abs_diff(span.until.at_ms)).max(*age_ms);
+    }
+    queues.retain(|_, (count, age_ms)| {
+        let skipped = ((*count - 1) / SEGMENTS_PER_ROUND).min(MAX_SKIPPED_ROUNDS);
+        state.cluster_version() < ClusterVersion::V4 || Duration::from_millis(*age_ms) >= ARCHIVE_EVERY * skipped
+    });
+    queues.into_keys().collect()
+}
+
+/// Moves the queues of one table, or of those that are due, to the store.
 async fn archive(node: &RaftNode, state: &ClusterState, table: Option<TableId>) -> Result<()> {
-    if state.history_queues().next().is_none() {
+    if state.history_queues().next().is_none() || (table.is_none() && due_tables(state, now_ms()).is_empty()) {
         return Ok(());
     }
     // A cluster that is restored from the store must find no history beyond its catalog.
@@ -68,10 +97,11 @@ async fn archive(node: &RaftNode, state: &ClusterState, table: Option<TableId>) 
 }
 
 /// Returns the version of its table that each queue ended at.
-async fn write_segments(state: &ClusterState, table: Option<TableId>) -> Vec<Result<(PartitionId, u64)>> {
+pub(super) async fn write_segments(state: &ClusterState, table: Option<TableId>) -> Vec<Result<(PartitionId, u64)>> {
     let (mut stores, mut work) = (Stores::default(), Vec::new());
+    let tables = table.map_or_else(|| due_tables(state, now_ms()), |table| BTreeSet::from([table]));
     for (id, queue) in state.history_queues() {
-        if table.is_none_or(|table| table == queue.table) {
+        if tables.contains(&queue.table) {
             let store = state.history_location(queue.table, id).map(|location| stores.open(&location));
             work.push(write_segment(store, names::journal(&state.cluster_id, id), id, queue.clone()));
         }

@@ -8,7 +8,7 @@ use std::{
 use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::PartitionId,
-    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, names, store::Listed},
+    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, names, pack, store::Listed},
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
@@ -17,7 +17,7 @@ use ancho_control::{
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep};
 
-use super::{Segment, archive};
+use super::{Segment, archive, purge_packs::remove_dropped};
 use crate::{
     background,
     collector::{ClusterView, Connected, MAX_FOLDERS, Roots, STORED_FILES, Sweep},
@@ -51,6 +51,7 @@ pub(crate) async fn make_drops_final(
 
 /// Removes the journals of what [`make_drops_final`] has returned.
 pub(crate) async fn remove_journals(cluster: &Connected, before: &ClusterState, tables: &[Arc<Table>]) -> Result<()> {
+    Box::pin(remove_dropped(cluster, before, tables)).await?;
     let state = cluster.state().await?;
     let mut folders: Vec<(SnapshotLocation, Vec<String>)> = Vec::new();
     // Another statement may have brought one back first.
@@ -268,6 +269,12 @@ async fn keys_of(
     let files = match read {
         Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
         read => unless_damaged(read.and_then(|json| files_in(&key, &json)))?.unwrap_or_default(),
+    };
+    // No listing of the journal tells when a manifest in a pack was written.
+    let until_ms = if pack::locate(&key).is_some() && files.iter().any(|file| file.packed.is_none()) {
+        store.look(&key).await?.map_or(until_ms, |found| found.modified_ms.max(until_ms))
+    } else {
+        until_ms
     };
     Ok((files.iter().map(|file| names::file(&folder, file.id)).chain([key]).collect(), until_ms))
 }

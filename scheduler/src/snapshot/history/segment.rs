@@ -44,7 +44,7 @@ impl Segment {
     }
 
     /// Those of a journal, oldest first.
-    pub(super) async fn list(store: &SnapshotStore, folder: &str) -> Result<Vec<Self>> {
+    pub(in crate::snapshot) async fn list(store: &SnapshotStore, folder: &str) -> Result<Vec<Self>> {
         let listed = store.list(&format!("{folder}/history")).await?;
         let mut segments: Vec<Self> = listed.iter().filter_map(|object| Some(Self::parse(&object.key)?.1)).collect();
         segments.sort();

@@ -28,6 +28,28 @@ fn a_stored_segment_opens_and_a_newer_one_is_refused() {
     assert_eq!(segment::decode("k", br#"{"format": 1}"#).unwrap_err().kind, ErrorKind::Corrupt);
 }
 
+#[test]
+fn a_table_with_many_changed_partitions_writes_its_segments_less_often() {
+    let location = SnapshotLocation::parse("s3://lake/state", &BTreeMap::new()).unwrap();
+    for (partitions, due_s) in [(4, 0), (16, 30), (100, 50)] {
+        let mut cluster = Cluster::with_executors(&["a"]);
+        cluster.ok(Command::InitCluster { cluster_id: "one".into() });
+        cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V4 });
+        cluster.ok(Command::SetSnapshotLocation { location: location.clone() });
+        let params = [("durability".into(), "object_store".into())].into();
+        let id = cluster.create(NewTable { params, ..new_table("t", partitions, &["a"]) });
+        let manifest = StoredObject::of("manifest".into(), b"{}");
+        let checkpoint = Checkpoint { version: 0, epoch: 1, generation: 0, manifest: manifest.clone() };
+        let uploaded = Uploaded { location: location.clone(), checkpoint, write: manifest };
+        let mut parts: Vec<StagedPart> = (0..partitions as usize).map(|number| cluster.part(id, number, 5)).collect();
+        parts.iter_mut().for_each(|part| part.protection.uploaded = Some(uploaded.clone()));
+        let command = write(id, WriteId::new(), parts);
+        cluster.0.apply(Request { id: RequestId::new(), now_ms: HOUR_MS, command }).outcome.unwrap();
+        let is_due = |seconds: &u64| due_tables(&cluster.0, HOUR_MS + 1000 * seconds).contains(&id);
+        assert_eq!((0..100).find(is_due), Some(due_s), "{partitions}");
+    }
+}
+
 /// A commit every hour for 150 hours, of which 72 are kept.
 #[tokio::test]
 async fn the_clean_up_leaves_every_version_of_the_retention_whole() {

@@ -4,6 +4,8 @@
 //! A journal with a history is cleaned as it would have been when the oldest version that is kept was current.
 //!
 //! * `sweep` – one clean-up of a store
+//! * `packs` – the same for the objects that partitions share
+pub(super) mod packs;
 mod sweep;
 #[cfg(test)]
 mod tests;
@@ -18,7 +20,7 @@ use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
     plan::channels::Channels,
-    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names},
+    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names, pack},
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
@@ -27,7 +29,10 @@ use ancho_control::{
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 
-use self::sweep::{Round, Swept};
+use self::{
+    packs::SweptPacks,
+    sweep::{Round, Swept},
+};
 use super::{
     cleanup::purge,
     inventory::{files_of, unless_damaged},
@@ -46,7 +51,7 @@ const LOOKS_AT_ONCE: usize = 4;
 pub(crate) async fn clean_hourly(node: RaftNode, channels: Channels) {
     let cluster = Connected { node: node.clone(), channels };
     // A location stays known after the last table that named it is gone.
-    let mut locations: Vec<(SnapshotLocation, Swept)> = Vec::new();
+    let mut locations: Vec<(SnapshotLocation, Swept, SweptPacks)> = Vec::new();
     loop {
         tokio::time::sleep(EVERY).await;
         let state = node.state();
@@ -54,8 +59,8 @@ pub(crate) async fn clean_hourly(node: RaftNode, channels: Channels) {
             .into_iter()
             .filter_map(|table| ancho_control::state::locations::location_of(&state, table).ok());
         for location in own.chain(state.snapshots.location.clone()).collect::<Vec<_>>() {
-            if !locations.iter().any(|(known, _)| *known == location) {
-                locations.push((location, Swept::default()));
+            if !locations.iter().any(|(known, ..)| *known == location) {
+                locations.push((location, Swept::default(), SweptPacks::default()));
             }
         }
         metrics::journal_cleanup_begins();
@@ -81,12 +86,12 @@ pub(crate) async fn clean_hourly(node: RaftNode, channels: Channels) {
                 tracing::warn!(folder = dropped.folder, %error, "the snapshots of a dropped table stay for now");
             }
         }
-        for (location, swept) in &mut locations {
+        for (location, swept, packs) in &mut locations {
             let cleaned = async {
                 let mut stores = Stores::default();
                 let store = stores.open(location)?;
                 let round = Round { cluster: &cluster, store: &store, stores: Mutex::new(stores), grace: GRACE };
-                Box::pin(round.run(swept)).await
+                Box::pin(run_with_packs(&round, swept, packs)).await
             };
             match cleaned.await {
                 Ok(objects) => tracing::debug!(%location, objects, "removed what no journal names"),
@@ -108,7 +113,13 @@ pub(crate) async fn clean_hourly(node: RaftNode, channels: Channels) {
 pub async fn clean(store: &SnapshotStore, state: &ClusterState, grace: Duration) -> Result<usize> {
     let cluster = Offline(Arc::new(state.clone()));
     let round = Round { cluster: &cluster, store, stores: Mutex::default(), grace };
-    round.run(&mut Swept::default()).await
+    run_with_packs(&round, &mut Swept::default(), &mut SweptPacks::default()).await
+}
+
+async fn run_with_packs(round: &Round<'_>, swept: &mut Swept, packs: &mut SweptPacks) -> Result<usize> {
+    let objects = round.run(swept).await;
+    let packs = Box::pin(round.expire_packs(packs)).await;
+    Ok(objects? + packs?)
 }
 
 /// All that have journals: live tables, their backups, and dropped ones.
@@ -170,7 +181,12 @@ async fn first_missing(
     for manifest in manifests(&journal.checkpoint, &journal.entries) {
         let missing = match unless_damaged(files_of(&store, manifest).await)? {
             Some(files) => {
-                first_absent(&store, files.iter().map(|file| names::file(&folder, file.id)).collect()).await?
+                let mut keys = BTreeSet::new();
+                for file in &files {
+                    let packed = file.packed.as_deref().and_then(pack::locate);
+                    keys.insert(packed.map_or_else(|| names::file(&folder, file.id), |(pack, _)| pack.to_owned()));
+                }
+                first_absent(&store, Vec::from_iter(keys)).await?
             }
             None => Some(manifest.key.clone()),
         };

@@ -26,7 +26,7 @@ const AT_ONCE: usize = 8;
 /// The objects in a page of a listing.
 const PAGE: usize = 1000;
 /// An unchanged journal is swept this often, for the uploads of writes that failed.
-const WEEK: Duration = Duration::from_secs(7 * 24 * 3600);
+pub(super) const WEEK: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The journals of a location that were swept to the end, each with its fingerprint of that time, and the time at which it
 /// needs another sweep even if that stays the same.
@@ -246,7 +246,7 @@ fn split(segments: &mut [Stamp], horizon_ms: Option<u64>) -> (&[Stamp], Option<S
     (&segments[..expired], segments.get(expired).copied())
 }
 
-fn after(at_ms: u64, time: Duration) -> u64 {
+pub(super) fn after(at_ms: u64, time: Duration) -> u64 {
     at_ms.saturating_add(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }
 

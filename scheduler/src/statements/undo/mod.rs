@@ -29,7 +29,7 @@ use crate::{
     permit::Need,
     snapshot::{
         backups,
-        history::{make_drops_final, purge_history, remove_journals, stored_checkpoints},
+        history::{StoredPacks, make_drops_final, purge_history, remove_journals, stored_checkpoints},
     },
 };
 
@@ -136,10 +136,17 @@ impl UndoStatement {
                 // One renewal is not enough. A synchronous journal keeps its former checkpoint to fall back on. In an
                 // asynchronous one, an upload that began at the same revision may be recorded in the renewal's place.
                 caller.await_store(renew_journals(engine, table.id).boxed()).await?;
-                let checkpoints = caller.await_store(stored_checkpoints(&state, &table).boxed()).await?;
+                let mut checkpoints = caller.await_store(stored_checkpoints(&state, &table).boxed()).await?;
+                let mut packs = caller.await_store(StoredPacks::list(&state, &table, &mut checkpoints).boxed()).await?;
                 let purge = async {
                     renew_journals(engine, table.id).boxed().await?;
-                    purge_history(&connected(engine), &table, checkpoints).boxed().await
+                    let cluster = connected(engine);
+                    if !packs.is_empty() {
+                        renew_journals(engine, table.id).boxed().await?;
+                        packs.keep_unneeded(&cluster).boxed().await?;
+                    }
+                    purge_history(&cluster, &table, checkpoints).boxed().await?;
+                    packs.remove().boxed().await
                 };
                 // It does not go on in the background, where it would take the history of later writes too.
                 let left = "some of the history may be gone, and the rest is kept; run the statement again";

@@ -18,6 +18,12 @@ pub const UPLOAD_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 pub struct JournalUpload {
     /// The JSON of the location.
     pub location: String,
+    /// The folder of the table's packs.
+    pub packs: String,
+    /// How often the table's options have changed.
+    pub params_version: u64,
+    /// The checkpoints must be new, and name no earlier pack.
+    pub renews: bool,
     /// What goes there.
     pub purpose: Purpose,
     /// Of which partitions.
@@ -28,8 +34,15 @@ pub struct JournalUpload {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Purpose {
+    /// Its sealed part of a write, and a checkpoint from which that can be replayed.
+    Write(WriteId),
+    /// A checkpoint of exactly the given version, for an asynchronous journal.
+    Backup,
     /// A checkpoint of the current files, if one is still due.
-    Checkpoint,
+    Checkpoint {
+        /// With the runs of secondary indexes, as in a backup.
+        with_indexes: bool,
+    },
 }
 
 /// A partition in a [`JournalUpload`].
@@ -62,6 +75,10 @@ pub struct UploadedPart {
     pub version: u64,
     /// The state of its files.
     pub generation: u64,
+    /// Its rows.
+    pub rows: u64,
+    /// The manifest of the write.
+    pub write: Option<StoredObject>,
 }
 
 /// The body of [`DUE_CALL`].

@@ -33,6 +33,8 @@ pub mod journal_calls;
 pub mod location;
 pub mod names;
 pub mod newer;
+#[doc(hidden)]
+pub mod pack;
 pub mod probe;
 pub mod reader;
 pub mod set;

@@ -1,5 +1,6 @@
 //! The objects of a location. On S3 by the store's own conditional writes; in a folder see `folder`.
 mod bulk;
+mod packed;
 
 use std::{fs::File, future::Future, ops::Range, os::unix::fs::FileExt, path::PathBuf, sync::Arc};
 
@@ -12,7 +13,7 @@ use object_store::{
 use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 
-use super::{folder::Folder, set::StoredObject};
+use super::{folder::Folder, pack, set::StoredObject};
 use crate::runtime::error::{Error, ErrorKind, Result, StoreResponse, store_kind};
 
 /// Files are uploaded in parts of so many bytes.
@@ -90,6 +91,9 @@ impl SnapshotStore {
     /// # Errors
     /// `NotFound`; `Unavailable` where the store does not answer.
     pub async fn read(&self, key: &str) -> Result<Bytes> {
+        if let Some((pack, part)) = pack::locate(key) {
+            return Box::pin(self.read_packed(pack, part)).await;
+        }
         match &self.backend {
             Backend::Folder(folder) => self.on_disk(folder, key, |folder, key| folder.read(key)).await,
             Backend::Bucket { store, .. } => {
@@ -135,6 +139,10 @@ impl SnapshotStore {
     /// # Errors
     /// As [`read`](Self::read).
     pub async fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes> {
+        let (key, range) = match pack::locate(key) {
+            Some((pack, part)) => (pack, part.start + range.start..part.end.min(part.start + range.end)),
+            None => (key, range),
+        };
         match &self.backend {
             Backend::Folder(folder) => {
                 self.on_disk(folder, key, move |folder, key| folder.read_range(key, range)).await
@@ -240,6 +248,13 @@ impl SnapshotStore {
     /// # Errors
     /// `Unavailable` where the store does not answer.
     pub async fn look(&self, key: &str) -> Result<Option<Listed>> {
+        let Some((pack, part)) = pack::locate(key) else { return self.look_at_object(key).await };
+        let found = self.look_at_object(pack).await?;
+        let bytes = |pack: &Listed| pack.bytes.min(part.end).saturating_sub(part.start);
+        Ok(found.map(|pack| Listed { key: key.to_owned(), bytes: bytes(&pack), modified_ms: pack.modified_ms }))
+    }
+
+    async fn look_at_object(&self, key: &str) -> Result<Option<Listed>> {
         let found = match &self.backend {
             Backend::Folder(folder) => self.on_disk(folder, key, |folder, key| folder.look(key)).await,
             Backend::Bucket { store, prefix } => {

@@ -6,19 +6,36 @@ use ancho_common::{
     snapshot::{
         SnapshotLocation,
         journal_calls::{JournalPart, JournalUpload, Purpose, UPLOAD_CALL, UPLOAD_TIMEOUT, UploadedPart},
-        names,
+        names, pack,
     },
 };
-use ancho_control::state::{ClusterState, Partition};
+use ancho_control::state::{ClusterState, Partition, Table};
 
 /// A location as executors are told it.
 pub(crate) fn location_json(location: &SnapshotLocation) -> Result<String> {
     serde_json::to_string(location).map_err(|e| Error::internal(e.to_string()))
 }
 
+/// The folder of a table's packs. All its layouts share one, since a swap gives their partitions to other tables.
+pub(crate) fn pack_folder(state: &ClusterState, table: &Table) -> String {
+    pack::folder(&state.cluster_id, table.layout_owner().unwrap_or(table.id))
+}
+
 /// An upload without parts.
-pub(crate) fn request(location: &SnapshotLocation, purpose: Purpose) -> Result<JournalUpload> {
-    Ok(JournalUpload { location: location_json(location)?, purpose, parts: Vec::new() })
+pub(crate) fn request(
+    state: &ClusterState,
+    table: &Table,
+    location: &SnapshotLocation,
+    purpose: Purpose,
+) -> Result<JournalUpload> {
+    Ok(JournalUpload {
+        location: location_json(location)?,
+        packs: pack_folder(state, table),
+        params_version: table.params_version,
+        renews: false,
+        purpose,
+        parts: Vec::new(),
+    })
 }
 
 /// A partition at its committed version.
