@@ -143,7 +143,9 @@ impl Workload {
             let k = step / 3 * 7 % ROWS;
             match step % 3 {
                 0 => {
-                    let rows = [self.new_rows(&model, step), [[k, BALANCE], [k + 1, BALANCE]].repeat(2)].concat();
+                    // Twice as many overfill its one partition, so that it is copied.
+                    let rows =
+                        [self.new_rows(&model, step).repeat(2), [[k, BALANCE], [k + 1, BALANCE]].repeat(2)].concat();
                     self.update(&insert("events", &rows), rows.len()).await?;
                     model.extend(rows);
                 }

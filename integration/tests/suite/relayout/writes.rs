@@ -113,9 +113,9 @@ fn rows_without_a_key_are_found_by_filters_and_then_by_a_temporary_index() {
         client.update("CREATE TABLE t (a INT, b INT, c INT, d INT, f DOUBLE, k BIGINT)").await?;
         let delaying = client.begin().await?;
         text(&delaying, "SELECT count(*) FROM t").await?;
-        // Only the last column tells rows apart, and each row is there twice.
+        // Only the last column tells rows apart, and each row is there twice. The filter hides the size from the write.
         let fill = "INSERT INTO t SELECT 1, 1, 1, NULL, CAST(['NaN', '-0.0', '0.0', NULL][value % 4 + 1] AS DOUBLE), \
-                    nullif(value % 50000, 0) FROM range(0, 100000)";
+                    nullif(value % 50000, 0) FROM range(0, 100001) WHERE value < 100000";
         client.update(fill).await?;
         wait_for_phase(&client, "catching_up").await?;
         client.update("DELETE FROM t WHERE k % 20 = 1 OR k IN (2, 3) OR k IS NULL").await?;

@@ -42,6 +42,23 @@ fn relayouts_end(fixture: &Fixture) -> anyhow::Result<()> {
     fixture.wait_for("SELECT count(*) FROM system.partitions WHERE table_name = 'app.moving'", &["2"])
 }
 
+#[test]
+fn keyless_tables_gain_partitions_without_a_copy_only_after_finalizing() {
+    with_fixture(|fixture| {
+        fixture.ancho(&["up", "--spread-rows", "1000"])?;
+        fixture
+            .sql("CREATE TABLE copied AS SELECT value AS k FROM range(0, 1000); INSERT INTO copied VALUES (1000)")?;
+        fixture.wait_for("SELECT phase FROM system.relayouts WHERE table_name = 'copied'", &["done"])?;
+        fixture.sql("CREATE TABLE few AS SELECT k FROM copied")?;
+        let layout = "SELECT partitions = 16, version FROM system.tables WHERE table_name = 'few'";
+        fixture.wait_for(layout, &["false,1"])?;
+        finalize(fixture)?;
+        fixture.wait_for(layout, &["true,1"])?;
+        fixture.sql("INSERT INTO few SELECT value FROM range(1001, 3000)")?;
+        fixture.wait_for("SELECT count(*), sum(k) FROM few", &["3000,4498500"])
+    });
+}
+
 /// Only the dropped table that was kept on a disk is lost. Views without a journal are computed again.
 fn restore_from_the_store(fixture: &Fixture) -> anyhow::Result<()> {
     fails_with(fixture.lose_all_nodes_and_restore(), "restored without 1 partition")?;

@@ -21,7 +21,9 @@ fn only_hashable_key_columns_spread_a_table() {
             expect(&client, &about(table, "partitions, rows"), &format!("{partitions} 2001")).await?;
         }
         // A repair of the larger, skewed table would come before this one's relayout.
-        execute(&client, "CREATE TABLE t AS SELECT 0 AS k FROM range(0, 1000); INSERT INTO t VALUES (0)").await?;
+        let script = "CREATE TABLE t (k BIGINT PRIMARY KEY); INSERT INTO t SELECT * FROM range(0, 1000);
+                      INSERT INTO t VALUES (-1)";
+        execute(&client, script).await?;
         eventually(&client, "SELECT table_name, phase FROM system.relayouts", "t done").await?;
         cluster.stop().await
     });

@@ -25,7 +25,9 @@ fn only_large_tables_that_leave_it_to_the_cluster_spread() {
         eventually(&client, several, "declared 2; grown 16").await?;
         expect(&client, "SELECT count(*), sum(k) FROM grown", "1001 499507").await?;
 
-        execute(&client, "ALTER TABLE kept SET (spread = 'auto'); DELETE FROM grown WHERE k <> 7").await?;
+        let script =
+            "ALTER TABLE kept SET (spread = 'auto'); INSERT INTO grown VALUES (8); DELETE FROM grown WHERE k <> 7";
+        execute(&client, script).await?;
         eventually(&client, several, "declared 2; kept 16").await?;
         expect(&client, "SELECT k FROM grown", "7; 7").await?;
         fails(&client, "ALTER TABLE kept SET (spread = 'no')", "off").await?;
@@ -91,6 +93,11 @@ async fn join(executors: usize, partitions: &str) -> anyhow::Result<()> {
     }
     for table in ["plain", "keyed"] {
         eventually(&client, &about(table, "partitions"), partitions).await?;
+        if table == "plain" && partitions != "16" {
+            // Its new partitions are empty until it is written.
+            expect(&client, &about(table, "version"), "1").await?;
+            execute(&client, "INSERT OVERWRITE plain SELECT k FROM plain").await?;
+        }
         eventually(&client, &balance(table), &format!("{executors} true")).await?;
     }
     expect(&client, "SELECT count(*), sum(k) FROM plain JOIN keyed USING (k)", "20000 199990000").await?;

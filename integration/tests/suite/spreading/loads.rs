@@ -32,8 +32,7 @@ fn every_kind_of_first_load_spreads_without_a_copy() {
         client.apply(&spec).await?;
 
         let (numbered, hashed) = ("auto_number(16, 32) 1", r#"auto_bucket(16, "k") 1"#);
-        for (table, layout) in
-            [("selected", numbered), ("copied", hashed), ("ingested", hashed), ("loaded", "auto_number(4, 128) 1")]
+        for (table, layout) in [("selected", numbered), ("copied", hashed), ("ingested", hashed), ("loaded", numbered)]
         {
             expect(&client, &about(table, "partition_by, version"), layout).await?;
             expect(&client, &format!("SELECT count(*), sum(k), sum(g) FROM {table}"), "4000 7998000 2000").await?;
@@ -44,26 +43,6 @@ fn every_kind_of_first_load_spreads_without_a_copy() {
         client.action("ancho.refresh", r#"{"table": "loaded"}"#).await?;
         expect(&client, "SELECT count(*), sum(k) FROM loaded", "100 4950").await?;
         expect(&client, "SELECT count(*) FROM system.relayouts", "0").await?;
-        cluster.stop().await
-    });
-}
-
-#[test]
-fn a_keyless_ingestion_has_one_partition_per_executor_until_another_joins() {
-    run(async {
-        let _turn = turns::shared().await?;
-        let (mut cluster, client) = start(2).await?;
-        execute(&client, "CREATE TABLE t (k BIGINT)").await?;
-        let column: ArrayRef = Arc::new(Int64Array::from_iter_values(0..4000));
-        client.append("t", RecordBatch::try_from_iter([("k", column)])?).await?;
-        expect(&client, &balance("t"), "2 true").await?;
-        // The larger table would be copied first.
-        execute(&client, "CREATE TABLE later AS SELECT k FROM t WHERE k < 1100").await?;
-        eventually(&client, &about("later", "partitions"), "16").await?;
-        expect(&client, &about("t", "partitions"), "2").await?;
-        cluster.add_executor().await?;
-        eventually(&client, &balance("t"), "3 true").await?;
-        expect(&client, "SELECT count(*), sum(k) FROM t", "4000 7998000").await?;
         cluster.stop().await
     });
 }
@@ -94,7 +73,7 @@ fn the_last_row_of_a_key_wins_and_order_by_holds() {
         client.append("t", RecordBatch::try_from_iter([("k", column(|v| v % 2000)), ("v", column(|v| v))])?).await?;
         expect(&client, "SELECT count(*), min(v) FROM t", "2000 4000").await?;
         execute(&client, "CREATE TABLE sorted AS SELECT v FROM t ORDER BY v").await?;
-        expect(&client, "SELECT partitions FROM system.tables", "16; 2").await?;
+        expect(&client, "SELECT partitions FROM system.tables", "16; 16").await?;
         let found = ancho_integration::client::first_column(&client.query("SELECT v FROM sorted ORDER BY v").await?)?;
         ensure!(found.into_iter().eq((4000..6000).map(|v| v.to_string())));
         cluster.stop().await

@@ -113,8 +113,30 @@ fn surviving_partitions_do_not_go_back_past_a_corrupt_snapshot() {
     });
 }
 
+#[test]
+fn a_snapshot_from_before_the_growth_gives_the_first_partition_its_rows_back() {
+    run(async {
+        let _turn = turns::shared().await?;
+        // One of the two has the first partition.
+        for executor in 0..2 {
+            let ((mut cluster, client), store) = (start(2).await?, tempfile::tempdir()?);
+            published(&client, "", store.path()).await?;
+            execute(&client, "INSERT INTO t VALUES (1000)").await?;
+            eventually(&client, &about("t", "partitions"), "16").await?;
+            execute(&client, APPEND).await?;
+            cluster.stop_executor(executor).await;
+            recover_each(&client, &lost(&client, 8).await?).await?;
+            expect(&client, &format!("{SUMS} WHERE k < 1000"), "1000 499500").await?;
+            let counts = "SELECT count(*) BETWEEN 1002 AND 2000, count(*) - count(DISTINCT k) FROM t";
+            expect(&client, counts, "true 0").await?;
+            cluster.stop().await?;
+        }
+        Ok(())
+    });
+}
+
 mod full {
-    use super::*;
+    use super::{super::snapshots::grow_by_copy, *};
     use crate::disaster::lagging::{block, set_store, unblock, wait_for_journals};
 
     const OVERWRITE: &str = "INSERT OVERWRITE t SELECT * FROM range(500, 2500)";
@@ -184,7 +206,7 @@ mod full {
             for (key, script) in [("PRIMARY KEY", APPEND), ("", APPEND), ("", REINSERT)] {
                 let ((mut cluster, client), store) = (start(2).await?, tempfile::tempdir()?);
                 published(&client, key, store.path()).await?;
-                grow(&client).await?;
+                grow_by_copy(&client).await?;
                 execute(&client, script).await?;
                 recover_after(&client, &lose_half(&mut cluster, &client).await?, script).await?;
                 cluster.stop().await?;
@@ -210,7 +232,7 @@ mod full {
                 published(&client, key, store.path()).await?;
                 // The new partitions are then not uploaded.
                 execute(&client, "ALTER TABLE t SET (snapshots = 'bootstrap_only')").await?;
-                grow(&client).await?;
+                grow_by_copy(&client).await?;
                 let partitions = lose_half(&mut cluster, &client).await?;
                 if key.is_empty() {
                     recover_whole(&client, &partitions, 1000).await?;
@@ -239,7 +261,7 @@ mod full {
         // It holds the swap up.
         let open = client.begin().await?;
         execute(&open, "INSERT INTO t VALUES (-1)").await?;
-        execute(&client, "INSERT INTO t SELECT * FROM range(1, 2000)").await?;
+        execute(&client, "INSERT INTO t SELECT * FROM range(0, 2000) WHERE value > 0").await?;
         let journals = store.path().join("snapshots/v1/packs");
         if stops_before_swap {
             // No system table shows a copy's backup, which is taken within a second.

@@ -1,6 +1,7 @@
 //! Tables without `PARTITION BY` get partitions as they are loaded and as they grow, and work as before.
 mod compatible;
 mod growth;
+mod in_place;
 mod loads;
 mod loss;
 mod obstacles;

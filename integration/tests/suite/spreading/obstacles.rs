@@ -7,8 +7,9 @@ use futures::channel::mpsc;
 
 use super::{snapshots::SUMS, *};
 
-const FILL: &str = "CREATE TABLE t (k BIGINT); INSERT INTO t SELECT * FROM range(0, 1000)";
-const GROW: &str = "INSERT INTO t SELECT * FROM range(1000, 2000)";
+const FILL: &str = "CREATE TABLE t (k BIGINT); INSERT INTO t SELECT * FROM range(0, 900)";
+/// The filter hides its size, so it overfills the one partition, and the table is copied.
+const GROW: &str = "INSERT INTO t SELECT * FROM range(0, 2000) WHERE value >= 900";
 
 async fn swap_waits(client: &Client) -> anyhow::Result<()> {
     let waited = "SELECT phase FROM system.relayouts WHERE changed_at < now() - INTERVAL '2 seconds'";
@@ -46,11 +47,12 @@ fn a_layout_that_fails_for_one_row_leaves_no_copy() {
         let _turn = turns::shared().await?;
         let (cluster, client) = start(1).await?;
         execute(&client, FILL).await?;
-        fails(&client, "ALTER TABLE t PARTITION BY (1 % (k - 999))", "zero").await?;
+        fails(&client, "ALTER TABLE t PARTITION BY (1 % (k - 899))", "zero").await?;
         expect(&client, "SELECT phase, error LIKE '%zero%' FROM system.relayouts", "failed true").await?;
         expect(&client, &about("t", "partitions, version"), "1 1").await?;
         eventually(&client, "SELECT partitions FROM system.executors", "1").await?;
-        super::snapshots::grow(&client).await?;
+        execute(&client, GROW).await?;
+        eventually(&client, &about("t", "partitions"), "16").await?;
         expect(&client, SUMS, "2000 1999000").await?;
         cluster.stop().await
     });

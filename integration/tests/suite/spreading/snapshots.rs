@@ -25,6 +25,12 @@ pub(super) async fn grow(client: &Client) -> anyhow::Result<()> {
     eventually(client, &about("t", "partitions"), "16").await
 }
 
+/// As [`grow`], by a relayout also without a key: the filter hides the size, so all rows land in one partition.
+pub(super) async fn grow_by_copy(client: &Client) -> anyhow::Result<()> {
+    execute(client, "INSERT INTO t SELECT * FROM range(0, 2000) WHERE value >= 1000").await?;
+    eventually(client, "SELECT phase FROM system.relayouts", "done").await
+}
+
 fn mirror_of(store: &Path) -> String {
     format!(
         "datasets: [{{name: t, from: 'file://{}/', params: {{file_format: snapshot}}, \
@@ -53,7 +59,7 @@ fn mirrors_and_restores_read_snapshots_of_any_layout() {
         let id = text(&mirror, &about("t", "table_id")).await?;
         grow(&client).await?;
         execute(&client, "CREATE SNAPSHOT OF t").await?;
-        eventually(&mirror, &about("t", "table_id, partitions"), &format!("{id} 16")).await?;
+        eventually(&mirror, &about("t", "table_id, partitions, rows"), &format!("{id} 16 2000")).await?;
         expect(&mirror, SUMS, "2000 1999000").await?;
 
         let after = check_newest_hides_its_layout(&client, store.path()).await?;
@@ -114,7 +120,7 @@ fn a_current_snapshot_is_taken_again_of_the_new_partitions() {
     run(async {
         let _turn = turns::shared().await?;
         let ((cluster, client), store) = (start(1).await?, tempfile::tempdir()?);
-        published(&client, "", store.path()).await?;
+        published(&client, "PRIMARY KEY", store.path()).await?;
         let script = "ALTER TABLE t SET (spread = 'off'); INSERT INTO t VALUES (1000); CREATE SNAPSHOT OF t;
                       ALTER TABLE t SET (snapshots_retention = '1s', snapshots_min_keep = '2')";
         let first = text(&client, "SELECT snapshot_id FROM system.snapshots").await?;
@@ -168,7 +174,8 @@ mod full {
             published(&client, "", store.path()).await?;
             let script = "ALTER TABLE t SET (spread = 'off'); INSERT INTO t SELECT * FROM range(1000, 9000);
                           CREATE SNAPSHOT OF t; ALTER TABLE t SET (snapshots = 'bootstrap_only', spread = 'auto');
-                          CREATE TABLE u AS SELECT * FROM range(0, 1000); INSERT INTO u VALUES (1000)";
+                          CREATE TABLE u (k BIGINT PRIMARY KEY); INSERT INTO u SELECT * FROM range(0, 1000);
+                          INSERT INTO u VALUES (1000)";
             execute(&client, script).await?;
             // The larger table had its turn first.
             eventually(&client, &about("u", "partitions"), "16").await?;

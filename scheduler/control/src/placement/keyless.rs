@@ -13,9 +13,9 @@ use super::growth::{GrowthPolicy, MIN_PARTITIONS, Size, executors, is_automatic,
 use crate::state::{ClusterState, NewPartition, Partition, Table, relayout::RelayoutChange};
 
 impl GrowthPolicy {
-    /// Whether a table gets more partitions without a copy. Moves cannot share out a few large ones.
+    /// Whether a table gets more partitions without a copy. Moves cannot share out a few that hold twice the limit.
     pub(super) fn grows_in_place(self, state: &ClusterState, table: &Table) -> bool {
-        let is_oversized = |p: &Partition| self.is_exceeded(Size { rows: p.rows / 2, bytes: p.bytes / 2 });
+        let is_oversized = |p: &Partition| self.is_exceeded(Size { rows: p.rows / 2 + 1, bytes: p.bytes / 2 });
         state.cluster_version() >= ClusterVersion::V4
             && table.takes_rows_anywhere()
             && (table.partitions.len() >= MIN_PARTITIONS as usize || !table.partitions.values().any(is_oversized))
