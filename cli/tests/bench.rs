@@ -88,10 +88,11 @@ mod store {
     mod full {
         use crate::bench_with;
 
-        /// Runs a section, whose measures must begin with `names`. Returns the ratio of each to what it is compared with.
+        /// Runs a section with its flags. Its measures must begin with `names`.
+        /// Returns the ratio of each to what it is compared with.
         fn ratios<const N: usize>(section: &str, names: [&str; N]) -> ([f64; N], String) {
             let dir = tempfile::tempdir().expect("a directory");
-            let flags = "--rows 1100000 --objects 2500 --latency 1ms --data-dir data";
+            let flags = "--latency 1ms --data-dir data";
             let (text, report) = bench_with(dir.path(), &format!("store --only {section} {flags}"));
             assert!(text.ends_with("failures: 0\n"), "{text}");
             let measures = report["measures"].as_array().expect("measures");
@@ -108,7 +109,7 @@ mod store {
 
         #[test]
         fn the_cleanup_is_measured() {
-            ratios("cleanup", ["clean-up of 2500 objects"]);
+            ratios("cleanup --objects 2500", ["clean-up of 2500 objects"]);
         }
 
         /// At this scale no file is large enough to be read from the store, so owners send all.
@@ -119,8 +120,22 @@ mod store {
         }
 
         #[test]
+        fn the_first_q6_reads_little_more_than_its_columns() {
+            let ([read], text) = ratios("first-query --scale 0.05", ["the first Q6"]);
+            assert!(read > 0.0 && read <= 1.3, "{text}");
+        }
+
+        /// In much smaller files, the segments with the hot rows are more than a quarter.
+        #[test]
+        fn hot_rows_need_no_request_also_after_a_full_scan() {
+            let ([_, before, _, after], text) =
+                ratios("cache --rows 6000000", ["the hot tenth", "requests", "after a full scan", "requests"]);
+            assert_eq!([before, after], [0.0; 2], "{text}");
+        }
+
+        #[test]
         fn growth_is_measured() {
-            ratios("growth", ["two join two", "the slowest query"]);
+            ratios("growth --rows 4000000", ["two join two", "the slowest query"]);
         }
 
         #[test]
@@ -137,13 +152,13 @@ mod store {
 
         #[test]
         fn a_mirror_reads_at_most_100_kb_for_a_new_row() {
-            let ([read], text) = ratios("mirror", ["a mirror after one new row"]);
+            let ([read], text) = ratios("mirror --rows 1100000", ["a mirror after one new row"]);
             assert!(read <= 1.0, "{text}");
         }
 
         #[test]
         fn one_key_of_a_former_version_takes_at_most_a_twentieth_of_the_table() {
-            let ([read, _], text) = ratios("undo", ["one key AS OF", "UNDROP"]);
+            let ([read, _], text) = ratios("undo --rows 1100000", ["one key AS OF", "UNDROP"]);
             assert!(read <= 0.05, "{text}");
         }
     }

@@ -1,5 +1,5 @@
 //! A cluster with default settings and a prefix of its own in the store.
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ancho_benchmarks::{clients::expect_integers, runner::FlightSqlEngine, s3::Server};
 use anyhow::{Context, ensure};
@@ -15,7 +15,7 @@ use crate::{
             Cluster,
             counters::{counter, executor_urls},
             nodes,
-            settle::{settle, wait},
+            settle::{PATIENCE, settle, wait},
             with_processes,
         },
         up::report,
@@ -26,6 +26,7 @@ use crate::{
 
 /// Polling takes CPU time from what is measured.
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
+const STORE_ONLY_BYTES: &str = "ancho_store_only_bytes";
 
 pub(super) struct Running {
     pub(super) url: String,
@@ -34,6 +35,7 @@ pub(super) struct Running {
     pub(super) options: UpOptions,
     /// Its prefix, whether or not it uses the store.
     pub(super) location: String,
+    executor_flags: Vec<String>,
 }
 
 /// Whether a cluster has `runtime.state.location`.
@@ -43,10 +45,6 @@ pub(super) enum Store {
     Without,
 }
 
-fn executor_flags() -> [String; 1] {
-    ["--metrics-port=0".to_owned()]
-}
-
 impl Setup<'_> {
     /// Starts a cluster of two executors, and stops it whatever happens.
     pub(super) async fn with_cluster<T>(
@@ -54,6 +52,17 @@ impl Setup<'_> {
         store: Store,
         measure: impl AsyncFnOnce(&mut Running) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
+        self.with_flags(store, &[], measure).await
+    }
+
+    /// The same with further flags for the executors.
+    pub(super) async fn with_flags<T>(
+        &self,
+        store: Store,
+        flags: &[&str],
+        measure: impl AsyncFnOnce(&mut Running) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let flags: Vec<String> = flags.iter().copied().chain(["--metrics-port=0"]).map(str::to_owned).collect();
         let name = format!("cluster-{}", Uuid::new_v4().simple());
         let options = UpOptions {
             data_dir: self.dir.join(&name),
@@ -67,6 +76,7 @@ impl Setup<'_> {
                 url,
                 options: options.clone(),
                 location: format!("s3://{}/{name}", Server::BUCKET),
+                executor_flags: flags.clone(),
             };
             if store == Store::With {
                 let state = json!({ "location": cluster.location, "params": self.params() });
@@ -74,7 +84,7 @@ impl Setup<'_> {
             }
             Box::pin(measure(&mut cluster)).await
         };
-        Box::pin(with_processes(&options, false, &[], &executor_flags(), measure)).await
+        Box::pin(with_processes(&options, false, &[], &flags, measure)).await
     }
 }
 
@@ -101,7 +111,7 @@ impl Running {
     /// Starts further executors, and waits until each has half of an even share of the partitions and no copy is under way.
     pub(super) async fn grow_to(&mut self, executors: usize) -> anyhow::Result<()> {
         self.options.executors = executors;
-        local::up_with(&self.options, false, &[], &executor_flags(), &|_| {}).await.map_err(report)?;
+        local::up_with(&self.options, false, &[], &self.executor_flags, &|_| {}).await.map_err(report)?;
         self.wait("all executors have their share", |status| {
             let all: u64 = status.tables.iter().map(|table| table.partitions).sum();
             // Executors count the partitions of a table's next layout too, before it has the rows.
@@ -125,6 +135,33 @@ impl Running {
     pub(super) async fn counter_of_last(&self, name: &str) -> anyhow::Result<u64> {
         let last = executor_urls(&self.options.data_dir, self.options.executors)?.pop();
         counter(last.as_slice(), name).await
+    }
+
+    /// The bytes of the data files that are not whole on the disks of the first `executors`.
+    pub(super) async fn store_only_bytes(&self, executors: usize) -> anyhow::Result<u64> {
+        counter(&executor_urls(&self.options.data_dir, executors)?, STORE_ONLY_BYTES).await
+    }
+
+    /// Waits until the first `executors` have all their data files on disk.
+    pub(super) async fn until_filled(&self, executors: usize) -> anyhow::Result<()> {
+        self.wait_for_disks("the disks are filled", executors, |bytes| bytes == 0).await
+    }
+
+    /// Waits until at least half of all bytes are only in the store, and the cluster has settled.
+    pub(super) async fn until_evicted(&mut self) -> anyhow::Result<()> {
+        self.settle().await?;
+        let all = self.table_bytes().await?;
+        self.wait_for_disks("files are evicted", self.options.executors, |bytes| bytes >= all / 2).await?;
+        self.settle().await
+    }
+
+    async fn wait_for_disks(&self, what: &str, executors: usize, is_there: impl Fn(u64) -> bool) -> anyhow::Result<()> {
+        let begun = Instant::now();
+        while !is_there(self.store_only_bytes(executors).await?) {
+            ensure!(begun.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain until {what}");
+            tokio::time::sleep(PAUSE).await;
+        }
+        Ok(())
     }
 
     pub(super) async fn table_bytes(&mut self) -> anyhow::Result<u64> {

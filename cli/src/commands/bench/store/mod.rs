@@ -1,4 +1,5 @@
 //! `ancho bench store`: what a cluster waits for and pays at an S3 server behind a slow link.
+mod cache;
 mod cleanup;
 mod cluster;
 mod commits;
@@ -29,6 +30,10 @@ enum Section {
     Cleanup,
     /// TPC-H and imports with all data local, an executor that joins, and one that loses its disk
     Tpch,
+    /// What TPC-H's Q6 reads from the store after the loss of a disk
+    FirstQuery,
+    /// The hot tenth of a table four times as large as the disks
+    Cache,
     /// Two executors join two that hold a table without a key
     Growth,
     /// The drain of small tables, and SIGTERM with one replica
@@ -99,12 +104,13 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     outln!("a store at {latency:?} and {bandwidth} MB/s, {cores} cores; Ancho, what it is compared with, ratio, aim");
     let mut findings = Findings::default();
     for section in Section::value_variants().iter().filter(|own| args.only.is_empty() || args.only.contains(own)) {
-        let (name, cpu) = (format!("{section:?}").to_lowercase(), setup.server.cpu_seconds()?);
+        let flag = section.to_possible_value().context("a section without a name")?;
+        let (name, cpu) = (flag.get_name(), setup.server.cpu_seconds()?);
         let result = setup.measure(*section, &mut findings).await;
         if result.as_ref().is_err_and(|error| error.is::<Stopped>()) {
             return result;
         }
-        findings.check(&name, result);
+        findings.check(name, result);
         findings.note(format!("{name}: the store took {:.1} s of CPU", setup.server.cpu_seconds()? - cpu));
     }
     args.output.conclude(&findings)
@@ -115,6 +121,8 @@ impl Setup<'_> {
         match section {
             Section::Cleanup => until_signal(cleanup::measure(self, findings)).await,
             Section::Tpch => Box::pin(tpch::measure(self, findings)).await,
+            Section::FirstQuery => Box::pin(tpch::first_query(self, findings)).await,
+            Section::Cache => Box::pin(cache::measure(self, findings)).await,
             Section::Growth => Box::pin(moves::growth(self, findings)).await,
             Section::ScaleIn => Box::pin(moves::scale_in(self, findings)).await,
             Section::Commits => Box::pin(commits::measure(self, findings)).await,

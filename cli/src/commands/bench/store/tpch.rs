@@ -19,12 +19,21 @@ use crate::{
 
 const WARM_ROUNDS: usize = 5;
 const COPIED_BYTES: &str = "ancho_executor_copied_bytes_total";
+/// The place of Q6 among the queries, and the columns that it reads.
+const Q6: (usize, &str) = (5, "l_shipdate, l_discount, l_quantity, l_extendedprice");
+/// Smaller tables have only files that never leave the disk.
+const MIN_EVICTED_BYTES: u64 = 4 << 20;
 
-pub(super) async fn measure(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
+async fn data_and_answers(setup: &Setup<'_>) -> anyhow::Result<(GeneratedData, Load)> {
     let scale = setup.args.scale;
     let data = generate(&setup.dir.join(format!("tpch-{scale}")), scale).await?;
     let suite = SuiteOptions::new(scale, cores());
     let load = Load::judged_by(&mut peers::start_duckdb(&data.dataset(), &suite).await?).await?;
+    Ok((data, load))
+}
+
+pub(super) async fn measure(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
+    let (data, load) = data_and_answers(setup).await?;
     let measure = async |cluster: &mut Running| {
         let compare =
             async |without: &mut Running| all_local(setup, [&mut *cluster, without], &data, &load, findings).await;
@@ -82,17 +91,29 @@ async fn round(sides: &mut [&mut Running; 2], load: &Load) -> anyhow::Result<[f6
     Ok(seconds)
 }
 
-/// The first executor restores what the second had.
+/// The first executor takes over what the second had.
 async fn lose_disk(
     setup: &Setup<'_>,
     cluster: &mut Running,
     load: &Load,
     findings: &mut Findings,
 ) -> anyhow::Result<()> {
+    let before = setup.proxy.traffic();
+    let (lost, assigned) = fail_over(cluster).await?;
+    load.everything.check(&mut cluster.sql).await?;
+    let served = assigned.elapsed().as_secs_f64();
+    cluster.until_filled(1).await?;
+    let (filled, read) = (assigned.elapsed().as_secs_f64(), (setup.proxy.traffic() - before).downloaded as f64 / MB);
+    at_most(findings, &format!("a lost disk of {:.0} MB: until all serve", lost as f64 / MB), "s", served, 3.0);
+    findings.rate("  filling, MB", read / filled, ("the link", setup.link.bytes_per_second / MB), Some(0.8));
+    Ok(())
+}
+
+/// Loses the second executor, and waits until its partitions are open on the first. Returns their bytes, and when they were assigned.
+async fn fail_over(cluster: &mut Running) -> anyhow::Result<(u64, Instant)> {
     let id = cluster.executor_id(2).await?;
     let status = cluster.connection.cluster_status().await?;
     let lost = status.executors.iter().find(|executor| executor.id == id).context("the executor is not listed")?.bytes;
-    let before = setup.proxy.traffic();
     lose_executor(&cluster.options.data_dir).await?;
     cluster
         .wait("its partitions are assigned", |status| {
@@ -100,12 +121,41 @@ async fn lose_disk(
         })
         .await?;
     let assigned = Instant::now();
-    cluster.wait("all partitions serve", |status| status.unassigned() == 0).await?;
-    let (seconds, read) = (assigned.elapsed().as_secs_f64(), (setup.proxy.traffic() - before).downloaded as f64 / MB);
-    load.everything.check(&mut cluster.sql).await?;
-    at_most(findings, &format!("a lost disk of {:.0} MB: until all serve", lost as f64 / MB), "s", seconds, 3.0);
-    findings.rate("  filling, MB", read / seconds, ("the link", setup.link.bytes_per_second / MB), Some(0.8));
-    Ok(())
+    cluster.wait("all partitions are open", |status| status.unassigned() == 0).await?;
+    Ok((lost, assigned))
+}
+
+/// The proxy cannot tell a query's reads from those that fill a disk, so the executors get no room to fill.
+pub(super) async fn first_query(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
+    let ((data, load), (number, columns)) = (data_and_answers(setup).await?, Q6);
+    let measure = async |cluster: &mut Running| {
+        cluster.sql.update(&create_table_sql(Table::Lineitem, 2)).await?;
+        import(&setup.program, &cluster.url, &data.dir, Table::Lineitem.name(), &[]).await?;
+        let size = cluster.table_bytes().await?;
+        if size < MIN_EVICTED_BYTES {
+            findings.note("no first Q6: at this scale all files stay on disk".to_owned());
+            return Ok(());
+        }
+        cluster.until_evicted().await?;
+        fail_over(cluster).await?;
+        let size = cluster.table_bytes().await?;
+        let (share, before) = (cluster.store_only_bytes(1).await? as f64 / size as f64, setup.proxy.traffic());
+        load.queries[number].check(&mut cluster.sql).await?;
+        let traffic = setup.proxy.traffic() - before;
+
+        cluster.sql.update(&format!("CREATE TABLE narrow AS SELECT {columns} FROM lineitem")).await?;
+        let tables = cluster.connection.cluster_status().await?.tables;
+        let narrow = tables.iter().find(|table| table.name.ends_with("narrow")).context("the copy is not listed")?;
+        let own = ("its columns", share * narrow.bytes as f64 / MB);
+        findings.cost("the first Q6 after a lost disk: read", "MB", traffic.downloaded as f64 / MB, own, Some(1.3));
+        findings.note(format!(
+            "in {} requests; {:.0} % of the table was only in the store",
+            traffic.reads,
+            share * 100.0
+        ));
+        Ok(())
+    };
+    setup.with_flags(Store::With, &["--disk-cache=1"], measure).await
 }
 
 /// An empty executor takes the place of the lost one.
@@ -116,7 +166,11 @@ async fn join(setup: &Setup<'_>, cluster: &mut Running, load: &Load, findings: &
     one_round().await?;
     let calm = [one_round().await?, one_round().await?].concat();
     let before = setup.proxy.traffic();
-    let times = load.beside(&url, cluster.grow_to(2)).await?;
+    let joining = async {
+        cluster.grow_to(2).await?;
+        cluster.until_filled(2).await
+    };
+    let times = load.beside(&url, joining).await?;
     let copied = cluster.counter_of_last(COPIED_BYTES).await? as f64 / MB;
     let received = copied + (setup.proxy.traffic() - before).downloaded as f64 / MB;
     findings.cost("an executor joins: sent by owners", "MB", copied, ("all it received", received), Some(0.05));
