@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::Setup;
 use crate::{
-    cluster_status::ClusterStatus,
+    cluster_status::{ClusterStatus, ExecutorStatus},
     commands::{
         apply,
         bench::{
@@ -108,15 +108,16 @@ impl Running {
         settle(&self.url, &pids).await
     }
 
-    /// Starts further executors, and waits until each has half of an even share of the partitions and no copy is under way.
-    pub(super) async fn grow_to(&mut self, executors: usize) -> anyhow::Result<()> {
+    /// Starts further executors, and waits until each has half of an even share by `weight` and no copy is under way.
+    pub(super) async fn grow_to(&mut self, executors: usize, weight: fn(&ExecutorStatus) -> u64) -> anyhow::Result<()> {
         self.options.executors = executors;
         local::up_with(&self.options, false, &[], &self.executor_flags, &|_| {}).await.map_err(report)?;
         self.wait("all executors have their share", |status| {
-            let all: u64 = status.tables.iter().map(|table| table.partitions).sum();
+            let all: u64 = status.up_executors().map(weight).sum();
+            let partitions: u64 = status.tables.iter().map(|table| table.partitions).sum();
             // Executors count the partitions of a table's next layout too, before it has the rows.
-            all >= executors as u64
-                && status.up_executors().filter(|own| 2 * own.partitions * executors as u64 >= all).count() == executors
+            partitions >= executors as u64
+                && status.up_executors().filter(|own| 2 * weight(own) * executors as u64 >= all).count() == executors
                 && status.moves.iter().all(|moving| moving.phase == "leaving")
         })
         .await

@@ -27,6 +27,8 @@ use crate::{
     local,
 };
 
+/// An import fills each partition with a million rows, and each of four executors needs one.
+const MIN_GROWTH_ROWS: i64 = 4_000_000;
 const SMALL_TABLES: usize = 8;
 const SMALL_ROWS: i64 = 1000;
 /// How long queries run before and after a change.
@@ -35,7 +37,7 @@ const CALM: Duration = Duration::from_secs(2);
 const QUERY_LIMIT: Duration = Duration::from_secs(5);
 
 pub(super) async fn growth(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
-    let rows = setup.args.rows;
+    let rows = setup.args.rows.max(MIN_GROWTH_ROWS);
     let measure = async |cluster: &mut Running| {
         // The layout follows from the size of an import, whereas that of an `INSERT` is not known.
         let files = tempfile::tempdir_in(setup.dir)?;
@@ -49,7 +51,7 @@ pub(super) async fn growth(setup: &Setup<'_>, findings: &mut Findings) -> anyhow
         let (calm, ()) = beside(&url, 1, &query, pause()).await?;
         let growing = async {
             let begun = Instant::now();
-            cluster.grow_to(4).await.map(|()| begun.elapsed().as_secs_f64())
+            cluster.grow_to(4, |executor| executor.bytes).await.map(|()| begun.elapsed().as_secs_f64())
         };
         let (times, seconds) = beside(&url, 1, &query, growing).await?;
         at_most(findings, &format!("two join two, {size:.0} MB: their share"), "s", seconds, 6.0);

@@ -167,7 +167,7 @@ async fn join(setup: &Setup<'_>, cluster: &mut Running, load: &Load, findings: &
     let calm = [one_round().await?, one_round().await?].concat();
     let before = setup.proxy.traffic();
     let joining = async {
-        cluster.grow_to(2).await?;
+        cluster.grow_to(2, |executor| executor.partitions).await?;
         cluster.until_filled(2).await
     };
     let times = load.beside(&url, joining).await?;
