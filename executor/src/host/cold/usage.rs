@@ -38,16 +38,17 @@ impl PartitionHost {
             let held = cayenne::cold_keys_in_use(&format!("{folder}/"));
             keys.extend(held.into_iter().filter(|key| !(is_idle && is_removed(key))));
         }
-        keys.extend(self.stored_files_in_use(folders));
+        keys.extend(self.stored_files_in_use(folders, is_idle));
         unknown.extend(self.unopened()?);
         Ok(ColdUsage { keys, unknown })
     }
 
     /// The remote files of all versions, and in a partition's journal also those that it or a copy of it may leave there.
-    fn stored_files_in_use(&self, folders: &[String]) -> Vec<String> {
+    fn stored_files_in_use(&self, folders: &[String], is_idle: bool) -> Vec<String> {
         let (asked, mut keys): (BTreeSet<&String>, _) = (folders.iter().collect(), Vec::new());
         let cluster = self.cluster.id().unwrap_or_default();
-        for slot in self.all_slots() {
+        // One that is not assigned gets no new reader.
+        for slot in self.all_slots().into_iter().filter(|slot| !is_idle || slot.unassigned_since().is_none()) {
             let Ok(partition) = slot.partition() else { continue };
             let journal = names::journal(&cluster, slot.id);
             // Before the remote ones: a file may be evicted and superseded in between. Nothing is evicted or copied from a

@@ -23,10 +23,10 @@ pub(super) fn used_bytes(files: &[Candidate]) -> u64 {
     files.iter().map(|candidate| candidate.file.local_bytes).sum()
 }
 
-/// The most that files may take which take `used` now: it leaves the reserve free twice, so that eviction comes before writes
-/// are refused.
+/// The most that files may take which take `used` now: it leaves three times the reserve free. With less than twice
+/// that, placement takes the disk for full.
 pub(super) fn limit(configured: Option<u64>, used: u64, free: u64, reserve: u64) -> u64 {
-    used.saturating_add(free).saturating_sub(reserve.saturating_mul(2)).min(configured.unwrap_or(u64::MAX))
+    used.saturating_add(free).saturating_sub(reserve.saturating_mul(3)).min(configured.unwrap_or(u64::MAX))
 }
 
 pub(super) fn plan(files: &[Candidate], limit: u64) -> Plan {
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn the_limit_is_the_lesser_of_the_flag_and_the_disk() {
-        assert_eq!(limit(None, 500, 300, 100), 600);
+        assert_eq!(limit(None, 500, 400, 100), 600);
         assert_eq!(limit(Some(50), 500, 300, 100), 50);
         assert_eq!(limit(None, 50, 100, 100), 0);
     }

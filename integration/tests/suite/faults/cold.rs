@@ -149,9 +149,9 @@ fn old_rows_go_cold_and_an_outage_is_retryable() {
         check_rows(&client, 20_000, 100).await?;
         let failed = client.query("SELECT max(s || 'x') FROM t").await.map(|answer| answer.rows());
         ensure!(
-            failed
-                .as_ref()
-                .is_err_and(|f| f.kind() == ErrorKind::Unavailable && f.error.message.contains("cold store")),
+            failed.as_ref().is_err_and(
+                |f| f.kind() == ErrorKind::Unavailable && f.error.message.contains("store is not available")
+            ),
             "{failed:?}"
         );
         lake.proxy.set(Fault::None);

@@ -58,6 +58,7 @@ const SCHEDULER: &[&str] = &[
     "reorders",
     "disks",
     "usage",
+    "store_only",
     "survey",
     "failover",
     "departures",

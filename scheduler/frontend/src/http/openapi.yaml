@@ -1108,6 +1108,7 @@ components:
         awaiting_restore: { type: array, items: { type: string } }
         expired_executors: { type: array, items: { type: string }, description: The IDs of the last executors that were forgotten automatically. }
         store: { type: string, description: The location of the stored catalog. }
+        store_only_bytes: { type: object, additionalProperties: { type: integer }, description: "By table, the bytes that executors read from the object store." }
         catalog_at_risk: { type: boolean, description: There is one scheduler and no stored catalog. }
         schedulers:
           type: array
