@@ -36,6 +36,9 @@ pub(crate) struct Parts {
     pub(crate) disk_reserve: u64,
     pub(crate) pool: Arc<dyn MemoryPool>,
     pub(crate) serves_metrics: bool,
+    /// The running tasks of queries.
+    pub(crate) tasks: tokio_util::task::TaskTracker,
+    pub(crate) is_in_group: bool,
 }
 
 pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
@@ -44,6 +47,9 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.always("replica_alignment", &parts.host, PartitionHost::follow_primaries);
     duties.always("cold_tier_uploads", &parts.host, PartitionHost::tier_tables);
     duties.always("disk_cache", parts, |p| p.host.run_disk_cache(p.dir, p.disk_reserve));
+    if parts.is_in_group {
+        duties.always("group_cache", parts, |p| p.host.release_cached_partitions(p.tasks));
+    }
     duties.always("scrub", parts, |p| p.scrubber.run(p.compute));
     duties.always("sweep", parts, sweep);
     duties.always("partition_metrics", parts, |p| {

@@ -7,6 +7,7 @@ use std::{
 
 use ancho_common::{
     compute::{Compute, OnCompute},
+    compute_group,
     duty::Supervisor,
     ids::ExecutorId,
     node_calls::NodeCalls,
@@ -111,15 +112,33 @@ impl Executor {
     /// # Errors
     /// As [`start`](Self::start).
     pub async fn start_with(options: ExecutorOptions, host_options: HostOptions) -> Result<ExecutorHandle> {
-        Self::starting(options, host_options).await
+        Self::starting(options, host_options, None).await
+    }
+
+    /// As [`start`](Self::start), for a member of a compute group.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    #[doc(hidden)]
+    pub async fn start_in_group(options: ExecutorOptions, group: String) -> Result<ExecutorHandle> {
+        compute_group::check_name(&group).map_err(|error| Error::Options(error.message))?;
+        Self::starting(options, HostOptions::default(), Some(group)).await
     }
 
     // An `async fn` is compiled in each crate that awaits it. A boxed one is compiled here.
-    fn starting(options: ExecutorOptions, host_options: HostOptions) -> BoxFuture<'static, Result<ExecutorHandle>> {
-        Box::pin(Self::assemble(options, host_options))
+    fn starting(
+        options: ExecutorOptions,
+        host_options: HostOptions,
+        group: Option<String>,
+    ) -> BoxFuture<'static, Result<ExecutorHandle>> {
+        Box::pin(Self::assemble(options, host_options, group))
     }
 
-    async fn assemble(options: ExecutorOptions, host_options: HostOptions) -> Result<ExecutorHandle> {
+    async fn assemble(
+        options: ExecutorOptions,
+        host_options: HostOptions,
+        group: Option<String>,
+    ) -> Result<ExecutorHandle> {
         let dir = options.data_dir.clone();
         let data_dir = tokio::task::spawn_blocking(move || DataDir::open(&dir))
             .await
@@ -150,6 +169,9 @@ impl Executor {
         let host =
             PartitionHost::open_with_streams(&data_dir, Arc::clone(&lease), host_options, options.streams as usize)
                 .await?;
+        if group.is_some() {
+            host.join_group(data_dir.path());
+        }
         watched.get_or_init(|| Arc::downgrade(&host));
         let incarnation = Uuid::new_v4().to_string();
         let ingest =
@@ -173,7 +195,7 @@ impl Executor {
             status,
             disk: Arc::clone(&disk),
         };
-        let hello = hello(&options, &data_dir, &incarnation, &url);
+        let hello = hello(&options, &data_dir, &incarnation, &url, group.as_deref());
         let session =
             Session::spawn(Arc::clone(&data_dir), hello, options.scheduler_urls.clone(), links, stop_receiver)?;
 
@@ -226,6 +248,8 @@ impl Executor {
             disk_reserve: resources.disk_reserve(),
             pool: Arc::clone(resources.pool()),
             serves_metrics: metrics_address.is_some(),
+            tasks: running.task_calls.clone(),
+            is_in_group: group.is_some(),
         };
         duties::start(&running.duties, &parts);
         tokio::spawn(supervise(Arc::clone(&running), session, serving, data_dir.lost()));
@@ -253,6 +277,7 @@ fn routes(
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
     running.scrubber.serve(&calls);
+    running.transfer.serve(&calls);
     crate::probes::serve(&calls);
     crate::name::serve(&calls, data_dir.path());
     ancho_common::usage::serve(&calls, ancho_common::limits::memory::process_memory, || None);
@@ -282,13 +307,20 @@ fn routes(
     Ok((routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans), worker))
 }
 
-fn hello(options: &ExecutorOptions, data_dir: &DataDir, incarnation: &str, url: &str) -> proto::Hello {
+fn hello(
+    options: &ExecutorOptions,
+    data_dir: &DataDir,
+    incarnation: &str,
+    url: &str,
+    group: Option<&str>,
+) -> proto::Hello {
+    let release = env!("CARGO_PKG_VERSION");
     proto::Hello {
         cluster_id: data_dir.cluster_id().unwrap_or_default(),
         executor_id: data_dir.executor_id().0,
         incarnation: incarnation.to_owned(),
         url: url.to_owned(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: group.map_or_else(|| release.to_owned(), |group| compute_group::tag(release, group)),
         plan_key: plan_key(),
         streams: options.streams.max(1),
         memory_bytes: options.memory_bytes,

@@ -128,6 +128,8 @@ pub struct StatementContext {
     caller: Option<Arc<Caller>>,
     /// The statement at hand has reserved its tables.
     is_reserved: bool,
+    /// The statement at hand changes no table, so it may run on a compute group.
+    only_reads: bool,
 }
 
 impl Deref for StatementContext {
@@ -214,6 +216,7 @@ impl Engine {
             declined_draws: None,
             caller: None,
             is_reserved: false,
+            only_reads: false,
         }
     }
 
@@ -397,6 +400,20 @@ impl StatementContext {
         Self { is_reserved: true, ..self.clone() }
     }
 
+    /// The same, for a statement that only reads, or for one that does not.
+    pub(crate) fn only_reading(&self, only_reads: bool) -> Cow<'_, Self> {
+        match self.request.settings.compute_group.is_none() {
+            true => Cow::Borrowed(self),
+            false => Cow::Owned(Self { only_reads, ..self.clone() }),
+        }
+    }
+
+    /// The compute group that runs the statement's plans. Only owners have what a transaction has written.
+    fn compute_group(&self) -> Option<&str> {
+        let group = self.request.settings.compute_group.as_deref().filter(|_| self.only_reads)?;
+        self.within.as_ref().is_none_or(|transaction| transaction.is_unchanged()).then_some(group)
+    }
+
     /// What the statement's plans may use, by its class as it is now, and not in a transaction's snapshot.
     pub(crate) fn workload(&self) -> Workload {
         let class =
@@ -469,7 +486,8 @@ impl StatementContext {
             transaction.check_partitions(&self.node.state())?;
         }
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
-        let (mut session, running) = self.sessions.open_as(state, options, staged, self.workload())?;
+        let (mut session, running) =
+            self.sessions.open_on(state, options, staged, self.workload(), self.compute_group())?;
         session.config_mut().set_extension(files);
         session.config_mut().set_extension(Arc::new(self.dialect()));
         session.config_mut().set_extension(crate::snapshot::past::tables(state, &self.request.notices));

@@ -23,6 +23,7 @@
 //! * `planning` – where and how long statements are planned
 //! * `temporary` – the lifetime of temporary schemas
 //! * `departures` – executors that stop, return or stay away; `former_owners` – ends moves once their readers have ended
+//! * `compute_groups` – tells their members where partitions are
 //! * `version_pins` – keeps the versions that long statements read
 //! * `queries`, `admission` – which statements run, and which may
 //! * `cold_tier` – deletes the objects of cold tiers that nobody uses
@@ -48,6 +49,7 @@ mod background;
 mod cold_tier;
 mod collector;
 mod compat;
+mod compute_groups;
 mod context;
 mod datasets;
 mod departures;

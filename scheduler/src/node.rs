@@ -317,6 +317,7 @@ impl Scheduler {
         crate::scrub::serve(node.clone(), &calls);
         crate::failover::serve(manager.clone(), &calls);
         crate::disks::serve(node.clone(), &calls);
+        crate::compute_groups::serve(node.clone(), &calls);
         crate::departures::serve(node.clone(), options.placement.clone(), &calls);
         let accounts = parts.running.accounts().clone();
         let server = rpc::server()

@@ -249,6 +249,23 @@ impl Metastore {
         })
     }
 
+    /// Records new files of a cached partition, and which of them are remote.
+    pub(crate) fn add_cached(&mut self, files: &[ManifestFile], remote: &[RemoteRecord]) -> Result<()> {
+        let recorded = self.commit("record cached files", |tx| {
+            files.iter().try_for_each(|file| insert_file(tx, file))?;
+            remote.iter().try_for_each(|file| file.insert(tx))
+        });
+        recorded.map(drop)
+    }
+
+    /// Forgets files of a cached partition.
+    pub(crate) fn remove_cached<'a>(&mut self, mut paths: impl Iterator<Item = &'a str>) -> Result<()> {
+        let removed = self.commit("remove cached files", |tx| {
+            paths.try_for_each(|path| tx.execute("DELETE FROM files WHERE path = ?1", [path]).map(drop))
+        });
+        removed.map(drop)
+    }
+
     /// Moves a complete new metastore into place, which is what makes a directory a partition.
     pub(crate) fn put_in_place(dir: &Path) -> Result<()> {
         // SQLite would apply the log of a former database to this one.

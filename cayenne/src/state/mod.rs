@@ -1,5 +1,6 @@
 //! The in-memory picture of the metastore: what a reader or a publisher needs without touching SQLite.
 
+mod cached;
 pub(crate) mod carry;
 mod change;
 pub(crate) mod moved;

@@ -18,12 +18,14 @@
 //! * [`staged`] – the same for a staged write, which a replica stages too
 //! * `align` – a replica takes over how the rows of its version lie in files
 //! * `difference` – one write gives a partition the rows of another one's manifest
+//! * `cached` – a read-only cache of versions that are written elsewhere
 //! * `repair` – one corrupt file is replaced with a copy
 //!
 //! Manifest and files say all that the version's rows need, deleted rows and the last write included. Staged writes and
 //! older versions are not part of a copy.
 
 mod align;
+mod cached;
 mod cold;
 mod difference;
 mod export;
@@ -39,6 +41,8 @@ pub use crate::manifest::partition::{ManifestFile, PartitionManifest};
 pub use crate::manifest::run::ManifestRun;
 pub use crate::manifest::staged::StagedManifest;
 pub use align::Alignment;
+#[doc(hidden)]
+pub use cached::CachedPartition;
 #[doc(hidden)]
 pub use difference::Difference;
 pub use install::{InstallLimit, InstallOptions, InstallProgress};

@@ -1,6 +1,7 @@
 //! `ancho cluster …`: schedulers, executors, tables and moves at a moment; executors emptied and forgotten, partitions moved.
 mod details;
 mod disks;
+mod groups;
 mod protection;
 mod schedulers;
 mod zones;
@@ -190,6 +191,7 @@ async fn status(args: StatusArgs) -> anyhow::Result<()> {
     print(&parse_reply(&reply)?, &details, &mut out)?;
     disks::print(&details, &mut out)?;
     zones::print(&details, &mut out)?;
+    groups::print(&details, &mut out)?;
     protection::print(&details, &mut out)?;
     for line in details.problems() {
         writeln!(out, "{line}")?;

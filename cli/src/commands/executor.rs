@@ -77,6 +77,9 @@ pub struct Args {
     /// What it fails together with, as a rack or an availability zone: replicas are spread over zones
     #[arg(long, value_name = "NAME", env = "ANCHO_ZONE")]
     zone: Option<String>,
+    /// Join this compute group: own nothing, and serve only the queries that choose the group
+    #[arg(long, value_name = "NAME", env = "ANCHO_GROUP")]
+    group: Option<String>,
     /// Port for /metrics, /health and /v1/ready, at the address it listens on; without it nothing is served
     #[arg(long, value_name = "PORT")]
     metrics_port: Option<u16>,
@@ -131,7 +134,10 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     options.copy_bytes_per_second = args.copy_rate;
     options.restore = RestoreLimits { memory_bytes: args.restore_memory, partitions: args.restores.into() };
     options.zone = args.zone;
-    let handle = Executor::start(options).await?;
+    let handle = match args.group {
+        Some(group) => Executor::start_in_group(options, group).await?,
+        None => Executor::start(options).await?,
+    };
     handle.configure_scrub(args.scrub.options());
     handle.limit_disk_cache(args.disk_cache);
     let scheme = tls_flags::scheme(Port::Metrics);

@@ -31,7 +31,7 @@ pub use self::{
 };
 #[doc(hidden)]
 pub use self::{
-    runtime::{disk, duty, heap, notice, probe, spool, tree, usage},
+    runtime::{compute_group, disk, duty, heap, notice, probe, spool, tree, usage},
     store::holds,
     values::{export, ignored, literals, parameters, postgres, row_hash},
 };

@@ -8,8 +8,10 @@ use std::{
 };
 
 use ancho_common::{
+    compute_group::END_EXPORT_CALL,
     error::{Error, Result},
     ids::{PartitionId, WriteId},
+    node_calls::{NodeCalls, decode},
 };
 use ancho_proto::v1::{
     self as proto,
@@ -65,6 +67,19 @@ impl TransferService {
     #[must_use]
     pub fn into_server(self) -> TransferServer<Self> {
         TransferServer::new(self).max_encoding_message_size(2 * MAX_RANGE as usize)
+    }
+
+    /// Answers [`END_EXPORT_CALL`]. A compute group may ask for many versions a second.
+    pub(crate) fn serve(&self, calls: &NodeCalls) {
+        let exports = Arc::clone(&self.exports);
+        calls.serve(END_EXPORT_CALL, move |body| {
+            let ended = decode::<String>(&body).map(|id| {
+                // Dropped without the lock.
+                let _export = Uuid::parse_str(&id).ok().and_then(|id| exports.lock().remove(&id));
+                Bytes::new()
+            });
+            Box::pin(std::future::ready(ended))
+        });
     }
 
     /// Lets go of versions that nobody reads from any more.

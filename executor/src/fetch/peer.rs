@@ -41,7 +41,7 @@ pub(crate) struct Peer {
     throttle: Option<Arc<Throttle>>,
     fetched: AtomicU64,
     /// Where a copy may leave files instead of fetching them from it.
-    pub(super) remote: Option<RemoteSource>,
+    pub(crate) remote: Option<RemoteSource>,
 }
 
 impl Peer {
@@ -101,6 +101,11 @@ impl Peer {
     /// Asks an owner which files it has read lately.
     pub(super) async fn hot_files(channels: &Channels, url: &str, partition: PartitionId) -> Result<Vec<uuid::Uuid>> {
         decode(&node_calls::call(channels.get(url)?, HOT_FILES_CALL, encode(&partition)?, PATIENCE).await?)
+    }
+
+    /// What the source calls the version that it keeps for this peer.
+    pub(crate) fn export_id(&self) -> &str {
+        &self.export_id
     }
 
     /// Bytes that came.

@@ -77,6 +77,7 @@ impl PartitionHost {
     async fn pin_all(&self, request: &LocalScan) -> Result<Vec<PinnedVersion>> {
         self.lease.check_read(&self.executor_id.0)?;
         metrics::counter!(metric::SCANS).increment(1);
+        self.load_for_scan(&request.partitions).await?;
         let mut pins = Vec::with_capacity(request.partitions.len());
         for wanted in &request.partitions {
             let pin = self.pin(wanted).await.map_err(|e| self.excuse(e))?;

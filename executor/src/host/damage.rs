@@ -33,6 +33,9 @@ impl PartitionHost {
         if !matches!(error.kind, ErrorKind::Corrupt | ErrorKind::Internal) {
             return error;
         }
+        if self.member.get().is_some_and(|member| member.release_corrupt()) {
+            self.note_repair();
+        }
         self.report_damage();
         self.read_failed.notify_one();
         match *self.damaged_at.lock() {

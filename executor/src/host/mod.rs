@@ -8,6 +8,7 @@
 //! * `disk_cache` – files that the object store has are filled and evicted
 //! * `columns` – columns here and those of the table
 //! * `follow` – a follower stages the primary's writes and takes over its files
+//! * `group` – a member of a compute group caches what others own
 //! * `holds` – versions that long statements pin, and writes that their scheduler abandoned
 //! * `damage` – what is found damaged is replaced
 //! * `slot` – one partition: on disk, assigned, committed
@@ -41,6 +42,7 @@ mod damage;
 mod deferred_scan;
 mod disk_cache;
 mod follow;
+mod group;
 mod holds;
 mod index_metrics;
 mod journal;
@@ -195,6 +197,8 @@ pub struct PartitionHost {
     settings: table_settings::KnownSettings,
     cold_tiers: cold::ColdTiers,
     disk_cache: disk_cache::CacheState,
+    /// Set in a compute group.
+    member: std::sync::OnceLock<Arc<group::Member>>,
     storage: crate::storage_class::StorageClass,
     lease: Arc<Lease>,
     cluster: Arc<crate::cluster::KnownCluster>,

@@ -60,6 +60,10 @@ impl PartitionHost {
         }
         let aside = data_dir.path().join("aside");
         fs::create_dir_all(&aside).map_err(Error::io("creating", &aside))?;
+        let cached = data_dir.path().join(super::group::DIRECTORY);
+        if cached.exists() {
+            fs::remove_dir_all(&cached).map_err(Error::io("removing", &cached))?;
+        }
         let found = list(&dir)?;
         let compaction = CompactionRunner::start_with_thread_hook(options.compaction.clone(), rank_with_queries)
             .map_err(|e| Error::Options(format!("compaction cannot be started: {e}")))?;
@@ -90,6 +94,7 @@ impl PartitionHost {
             settings: Default::default(),
             cold_tiers: Default::default(),
             disk_cache: Default::default(),
+            member: Default::default(),
             storage,
             lease,
             cluster: Arc::default(),

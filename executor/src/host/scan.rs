@@ -117,6 +117,7 @@ impl PartitionHost {
             return Err(Error::internal(format!("a scan of table {} asks for no stream", request.table)));
         }
         metrics::counter!(metric::SCANS).increment(1);
+        self.load_for_scan(&request.partitions).await?;
         let mut pins = Vec::with_capacity(request.partitions.len());
         for wanted in &request.partitions {
             let pin = self.pin(wanted).await.map_err(|e| self.excuse(e))?;

@@ -30,6 +30,9 @@ impl PartitionHost {
     pub async fn pin(&self, wanted: &ScanPartition) -> Result<PinnedVersion> {
         let ScanPartition { partition, epoch, version, write_id: write, staged } = *wanted;
         self.lease.check_read(&self.executor_id.0)?;
+        if let Some(member) = self.member.get() {
+            return member.pin(*wanted).await;
+        }
         let slot = self.slot(partition).ok_or_else(|| self.unknown(partition))?;
         self.check_epoch(&slot, epoch)?;
         if let Err(hindrance) = slot.fit_partition() {

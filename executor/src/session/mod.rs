@@ -124,7 +124,12 @@ impl Session {
             .map_err(Error::io("creating the session's runtime for", data_dir.path()))?;
         let (done, ended) = tokio::sync::oneshot::channel();
         let dir = data_dir.path().to_owned();
-        hello.version = Release::current().cluster_versions.tag(&hello.version);
+        let mut versions = Release::current().cluster_versions;
+        // An older leader would take a member for an owner.
+        if ancho_common::compute_group::untag(&hello.version).1.is_some() {
+            versions.min = versions.min.max(ancho_common::release::ClusterVersion::V4);
+        }
+        hello.version = versions.tag(&hello.version);
         links.cluster.set_schedulers(scheduler_urls.clone());
         let session = Self {
             data_dir,

@@ -19,7 +19,7 @@ use ancho_common::{
     },
     workarounds,
 };
-use ancho_control::state::ClusterState;
+use ancho_control::state::{ClusterState, Executor};
 use ancho_semantics::dialect::binary_names::BinaryNames;
 use ancho_sql::passes::Catalog;
 use arrow::ipc::CompressionType;
@@ -47,6 +47,7 @@ use crate::{
         time_travel::{AtSnapshot, TimeTravel},
     },
     distribute::{
+        compute_group::ComputeGroup,
         handlers::{self, Workers},
         partitioners::Partitioners,
         suspects::Suspects,
@@ -82,6 +83,8 @@ pub struct Sessions {
     partitioners: Partitioners,
     streams: Option<usize>,
     stream_load: Arc<StreamLoad>,
+    /// The same for each compute group, whose queries must not narrow those of others.
+    group_loads: Arc<Mutex<BTreeMap<String, Arc<StreamLoad>>>>,
     running: RunningQueries,
     loads: RunningLoads,
     channels: Channels,
@@ -127,6 +130,7 @@ impl Sessions {
             partitioners: Partitioners::default(),
             streams,
             stream_load: Arc::default(),
+            group_loads: Arc::default(),
             running: parts.running.clone(),
             loads: RunningLoads::default(),
             channels: parts.channels.clone(),
@@ -247,15 +251,41 @@ impl Sessions {
         staged: Arc<StagedWrites>,
         workload: Workload,
     ) -> Result<(SessionState, RunningQuery)> {
+        self.open_on(state, options, staged, workload, None)
+    }
+
+    /// As [`open_as`](Self::open_as), for a query that may run on a compute `group`. Then nothing may be `staged`.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    #[doc(hidden)]
+    pub fn open_on(
+        &self,
+        state: &Arc<ClusterState>,
+        options: PlanOptions,
+        staged: Arc<StagedWrites>,
+        workload: Workload,
+        group: Option<&str>,
+    ) -> Result<(SessionState, RunningQuery)> {
+        if group.is_some() && !staged.is_empty() {
+            return Err(Error::internal("a compute group cannot read what a transaction has written"));
+        }
         let running = self.running.begin_as(workload);
+        let group = group.map(|name| ComputeGroup { name: name.to_owned(), avoid: self.suspects.unreachable() });
+        let executors: Vec<&Executor> =
+            group.as_ref().map_or_else(|| state.live_owners().collect(), |group| group.members(state));
+        let stream_load = match group.as_ref().filter(|_| !executors.is_empty()) {
+            Some(group) => Arc::clone(self.group_loads.lock().entry(group.name.clone()).or_default()),
+            None => Arc::clone(&self.stream_load),
+        };
         let preference = self.suspects.preference(!options.any_replica);
-        let urls = workers(state, &BTreeSet::new());
-        let healthy = (!preference.avoid.is_empty()).then(|| workers(state, &preference.avoid));
+        let urls = workers(&executors, &BTreeSet::new());
+        let healthy = (!preference.avoid.is_empty()).then(|| workers(&executors, &preference.avoid));
         let healthy = healthy.filter(|healthy| !healthy.is_empty());
         // With stages of one task the library does not distribute a plan, so that it runs here.
-        let runs_here = urls.is_empty() && state.live_executors().next().is_some();
-        let offered = state.live_executors().map(|e| e.streams as usize).min().unwrap_or(2);
-        let allowed = self.streams.unwrap_or_else(|| self.stream_load.allows(offered));
+        let runs_here = urls.is_empty() && !executors.is_empty();
+        let offered = executors.iter().map(|e| e.streams as usize).min().unwrap_or(2);
+        let allowed = self.streams.unwrap_or_else(|| stream_load.allows(offered));
         // The engine plans no exchange at all for a single stream, which would gather every aggregate and build every
         // join whole in each task, however many tasks there are.
         let streams = if options.gather { 1 } else { allowed.max(2) };
@@ -278,10 +308,13 @@ impl Sessions {
             preference,
             staged,
         }));
+        if let Some(group) = group {
+            config.set_extension(Arc::new(group));
+        }
         if self.streams.is_some() {
             config.set_extension(Arc::new(FixedStreams));
         } else {
-            config.set_extension(Arc::clone(&self.stream_load));
+            config.set_extension(stream_load);
             if allowed < offered {
                 config.set_extension(Arc::new(ReducedStreams(allowed)));
             }
@@ -317,10 +350,10 @@ impl Sessions {
     }
 }
 
-/// The executors that can run this scheduler's plans, in slot order.
-fn workers(state: &ClusterState, avoid: &BTreeSet<String>) -> Vec<Url> {
+/// Those of the executors that can run this scheduler's plans, in slot order.
+fn workers(executors: &[&Executor], avoid: &BTreeSet<String>) -> Vec<Url> {
     let key = plan_key();
-    let fit = state.live_executors().filter(|e| e.plan_key == key && !avoid.contains(&e.url));
+    let fit = executors.iter().filter(|e| e.plan_key == key && !avoid.contains(&e.url));
     let mut urls: Vec<Url> = fit.filter_map(|e| Url::parse(&e.url).ok()).collect();
     urls.sort();
     urls

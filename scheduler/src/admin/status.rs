@@ -111,6 +111,7 @@ fn executors(state: &ClusterState) -> Vec<Value> {
             json!({
                 "id": e.id, "url": e.url, "state": liveness(e.liveness), "draining": e.draining, "version": e.release(), "streams": e.streams,
                 "partitions": held.len(), "bytes": held.iter().map(|p| p.bytes).sum::<u64>(), "zone": e.zone,
+                "compute_group": e.group(),
             })
         })
         .collect()
@@ -162,7 +163,7 @@ pub(crate) fn node_readiness(node: &RaftNode) -> Readiness {
         reasons.push("no leader is known".to_owned());
     }
     let state = node.state();
-    if state.live_executors().next().is_none() {
+    if state.live_owners().next().is_none() {
         reasons.push("no executor is up".to_owned());
     }
     // Any user can leave a materialized view that cannot be computed again.

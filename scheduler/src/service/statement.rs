@@ -69,7 +69,8 @@ impl StatementContext {
                 Ok(self.prepared(sql, outcome)?.map_or(Outcome::Declined, Outcome::Parts))
             }),
             Operation::Query => Box::pin(async move {
-                let outcome = self.request.before_deadline(self.run_query(sql, parameters.clone())).await;
+                let reader = self.only_reading(true);
+                let outcome = self.request.before_deadline(reader.run_query(sql, parameters.clone())).await;
                 self.ran(sql, self.located(sql, parameters.as_ref(), outcome).await).map(Outcome::Rows)
             }),
             Operation::QueryMany => Box::pin(async { Ok(Outcome::Declined) }),

@@ -1,13 +1,13 @@
-//! Chooses the workload class and the timeout of a statement.
+//! Chooses the workload class, the compute group and the timeout of a statement.
 use std::time::Duration;
 
-use ancho_control::state::workload_classes::DEFAULT_CLASS;
+use ancho_control::state::{ClusterState, workload_classes::DEFAULT_CLASS};
 
 use super::SchedulerSql;
 use crate::{admission::Quota, context::StatementContext};
 
 impl SchedulerSql {
-    /// Puts both into the statement's settings, and sizes the slots for the executors that are up. `is_control`: the
+    /// Puts them into the statement's settings, and sizes the slots for the executors that are up. `is_control`: the
     /// statement may be meant to raise the class's timeout.
     ///
     /// The session's choice is checked again each time: it may come from a cookie, or have been revoked.
@@ -28,6 +28,8 @@ impl SchedulerSql {
                 own.to_owned()
             },
         );
+        let group = chosen_group(statement, &state).or_else(|| state.compute_group_of(&name).map(str::to_owned));
+        statement.request.settings.compute_group = group;
         let class = state.workload_class(&name).unwrap_or_default();
         let quota = Quota::new(&name, class.workload.weight, class.slots);
         let (settings, limit) = (&mut statement.request.settings, class.timeout.filter(|_| !is_control));
@@ -35,6 +37,16 @@ impl SchedulerSql {
         settings.workload_class = Some(name);
         quota
     }
+}
+
+/// The session's compute group, if its user may choose it.
+fn chosen_group(statement: &StatementContext, state: &ClusterState) -> Option<String> {
+    let chosen = statement.request.settings.compute_group.as_ref()?;
+    let Err(error) = state.check_compute_group(&statement.access(state).ok()?, chosen) else {
+        return Some(chosen.clone());
+    };
+    statement.request.notices.warn(format!("{}; the statement runs where its workload class does", error.message));
+    None
 }
 
 /// That of the class replaces the scheduler's, and a session can only lower it. Zero stands for none.

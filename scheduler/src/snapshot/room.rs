@@ -21,7 +21,7 @@ pub(super) async fn check(channels: &Channels, state: &ClusterState, table: &Tab
     if table.params.keys().any(|name| is_location(name)) {
         return Ok(());
     }
-    let calls: Vec<_> = state.live_executors().map(|executor| ask(channels.clone(), executor.url.clone())).collect();
+    let calls: Vec<_> = state.live_owners().map(|executor| ask(channels.clone(), executor.url.clone())).collect();
     let rooms = join_all(calls).await;
     let Some((needed, free)) = shortage(entry.bytes, table.replicas(), &rooms) else { return Ok(()) };
     Err(Error::exhausted(format!(

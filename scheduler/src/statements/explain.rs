@@ -36,7 +36,8 @@ impl StatementContext {
             ));
         }
         let started = Instant::now();
-        let batch = self
+        let context = self.only_reading(matches!(inner, Statement::Query(_)));
+        let batch = context
             .attempts(|state, attempt| async move {
                 let Some(plan) = logical(&attempt, &state, inner, parameters).await? else {
                     return Ok(explain::without_plan("all rows of the table go at once, and none is read")?);

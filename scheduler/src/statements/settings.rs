@@ -146,6 +146,9 @@ impl StatementContext {
         if let Some(class) = &wanted.workload_class {
             self.check_class(class).await?;
         }
+        if let Some(group) = &wanted.compute_group {
+            self.check_group(group).await?;
+        }
         let is_mode = name.starts_with("transaction_");
         match (self.transaction(), name) {
             (Some(transaction), "transaction_isolation") => transaction.choose_isolation(wanted.isolation),

@@ -28,14 +28,15 @@ pub(super) const LISTING: &str = "SELECT * FROM system.workload_classes ORDER BY
 pub(super) fn create(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
     let if_not_exists = takes(parser, "IF NOT EXISTS");
     let name = identifier(parser)?;
-    let options = if takes(parser, "WITH") { options(parser)? } else { Vec::new() };
-    Ok(ClassChange::Create { name, options, if_not_exists })
+    let Options { options, group } = if takes(parser, "WITH") { options(parser)? } else { Options::default() };
+    Ok(ClassChange::Create { name, options, group, if_not_exists })
 }
 
 pub(super) fn alter(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
     let name = identifier(parser)?;
     expect(parser, "SET")?;
-    Ok(ClassChange::Alter { name, options: options(parser)? })
+    let Options { options, group } = options(parser)?;
+    Ok(ClassChange::Alter { name, options, group })
 }
 
 pub(super) fn drop_class(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
@@ -84,25 +85,39 @@ fn sign(parser: &mut Parser<'_>, token: &Token) -> Result<(), String> {
     if parser.consume_token(token) { Ok(()) } else { Err(format!("{token} is missing")) }
 }
 
-fn options(parser: &mut Parser<'_>) -> Result<Vec<(ClassOption, Option<u64>)>, String> {
-    sign(parser, &Token::LParen)?;
-    let mut all = vec![option(parser)?];
-    while parser.consume_token(&Token::Comma) {
-        all.push(option(parser)?);
-    }
-    sign(parser, &Token::RParen).map(|()| all)
+/// As in a [`ClassChange`].
+#[derive(Default)]
+struct Options {
+    options: Vec<(ClassOption, Option<u64>)>,
+    group: Option<String>,
 }
 
-fn option(parser: &mut Parser<'_>) -> Result<(ClassOption, Option<u64>), String> {
-    let name = identifier(parser)?;
-    let option = match name.as_str() {
+fn options(parser: &mut Parser<'_>) -> Result<Options, String> {
+    sign(parser, &Token::LParen)?;
+    let mut all = Options::default();
+    loop {
+        let name = identifier(parser)?;
+        if name == "compute_group" {
+            sign(parser, &Token::Eq)?;
+            all.group = Some(if takes(parser, "DEFAULT") { String::new() } else { identifier(parser)? });
+        } else {
+            all.options.push(option(parser, &name)?);
+        }
+        if !parser.consume_token(&Token::Comma) {
+            return sign(parser, &Token::RParen).map(|()| all);
+        }
+    }
+}
+
+fn option(parser: &mut Parser<'_>, name: &str) -> Result<(ClassOption, Option<u64>), String> {
+    let option = match name {
         "weight" => ClassOption::Weight,
         "memory_percent" => ClassOption::MemoryPercent,
         "spill_quota" => ClassOption::SpillBytes,
         "slots" => ClassOption::Slots,
         "statement_timeout" => ClassOption::TimeoutMs,
         _ => {
-            let known = "weight, memory_percent, spill_quota, slots and statement_timeout";
+            let known = "weight, memory_percent, spill_quota, slots, statement_timeout and compute_group";
             return Err(format!("{name} is not an option; there are {known}"));
         }
     };
@@ -117,7 +132,7 @@ fn option(parser: &mut Parser<'_>) -> Result<(ClassOption, Option<u64>), String>
         ClassOption::SpillBytes => parse_size(&text)?,
         ClassOption::TimeoutMs => {
             let mut settings = Settings::default();
-            settings.set(&name, Some(&text)).map_err(|error| error.message)?;
+            settings.set(name, Some(&text)).map_err(|error| error.message)?;
             settings.statement_timeout.unwrap_or_default().as_millis() as u64
         }
         _ => text.parse::<u64>().map_err(|_| format!("{name} takes a whole number, not {text}"))?,
@@ -142,6 +157,18 @@ impl StatementContext {
             state.check_workload_class(&self.access(&state)?, name)
         })
     }
+
+    /// Checks that the user may choose a compute group with `SET`.
+    pub(super) fn check_group<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let state = self.node().linearizable().await?;
+            state.require(ClusterVersion::V4, "SET compute_group")?;
+            if !state.has_compute_group(name) {
+                return Err(Error::not_found(format!("compute group {name} does not exist")));
+            }
+            state.check_compute_group(&self.access(&state)?, name)
+        })
+    }
 }
 
 #[cfg(test)]
@@ -160,11 +187,15 @@ mod tests {
         for (sql, expected) in [
             (
                 "create workload class ETL with (spill_quota = '2KiB', statement_timeout = '1min', slots = 2);",
-                ClassChange::Create { name: name(), options, if_not_exists: false },
+                ClassChange::Create { name: name(), options, group: None, if_not_exists: false },
             ),
             (
-                "ALTER WORKLOAD CLASS etl SET (weight = DEFAULT)",
-                ClassChange::Alter { name: name(), options: vec![(ClassOption::Weight, None)] },
+                "ALTER WORKLOAD CLASS etl SET (weight = DEFAULT, compute_group = 'bi')",
+                ClassChange::Alter {
+                    name: name(),
+                    options: vec![(ClassOption::Weight, None)],
+                    group: Some("bi".into()),
+                },
             ),
             ("DROP WORKLOAD CLASS IF EXISTS etl", ClassChange::Drop { name: name(), if_exists: true }),
             (

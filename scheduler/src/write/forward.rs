@@ -89,7 +89,7 @@ impl Chunk {
 /// The URLs of the executors that can take chunks.
 fn executors(state: &ClusterState) -> Vec<String> {
     let key = plan_key();
-    state.live_executors().filter(|e| !e.draining && e.plan_key == key).map(|e| e.url.clone()).collect()
+    state.live_owners().filter(|e| !e.draining && e.plan_key == key).map(|e| e.url.clone()).collect()
 }
 
 /// Whether executors can take over the work on these rows, and that is more than forwarding them.

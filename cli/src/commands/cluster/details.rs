@@ -31,6 +31,7 @@ pub(super) struct Executor {
     pub disk: Option<Disk>,
     #[serde(default)]
     pub zone: String,
+    pub compute_group: Option<String>,
     /// Set if it is slow or unreachable.
     problem: Option<String>,
 }

@@ -2,6 +2,8 @@
 pub mod clock;
 pub mod compute;
 #[doc(hidden)]
+pub mod compute_group;
+#[doc(hidden)]
 pub mod disk;
 pub mod duration;
 #[doc(hidden)]

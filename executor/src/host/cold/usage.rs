@@ -59,6 +59,8 @@ impl PartitionHost {
             let remote = partition.remote_files().into_iter().filter(|(_, at)| asked.contains(&at.folder));
             keys.extend(remote.map(|(file, at)| format!("{}/{file}", names::files(&at.folder))));
         }
+        let cached = self.cached_files_in_stores().into_iter().filter(|(_, at)| asked.contains(&at.folder));
+        keys.extend(cached.map(|(file, at)| format!("{}/{file}", names::files(&at.folder))));
         keys
     }
 

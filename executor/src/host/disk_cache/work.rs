@@ -8,7 +8,7 @@ use std::{
 };
 
 use ancho_common::{error::Result, ids::PartitionId};
-use cayenne::{Eviction, Partition, StoreFolder};
+use cayenne::{CachedFile, Eviction, Partition, StoreFolder};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -39,13 +39,24 @@ const PLAN_LIFETIME: Duration = Duration::from_secs(5);
 
 /// A partition with large files, as it was measured.
 struct Held {
-    slot: Arc<Slot>,
+    /// `None` in a compute group, whose members only fill and evict.
+    slot: Option<Arc<Slot>>,
     partition: Partition,
     epoch: u64,
     /// Its journal, if files may be evicted to it.
     journal: Option<StoreFolder>,
     /// Its journal, or else its table's snapshots.
     stored: Option<StoreFolder>,
+}
+
+impl Held {
+    fn id(&self) -> PartitionId {
+        PartitionId(self.partition.identity().partition_id)
+    }
+
+    fn place(&self) -> String {
+        self.slot.as_ref().map_or_else(|| format!("cached partition id {}", self.id()), |slot| slot.place())
+    }
 }
 
 /// Files with their partitions.
@@ -111,11 +122,23 @@ enum Job {
 }
 
 impl Work {
-    /// The partitions that have large files and a store, and these files with their partitions.
+    /// The partitions held here that have large files and a store, and these files and a group's with their partitions.
     fn measure(&self) -> (Vec<Arc<Held>>, Vec<Arc<Held>>, Vec<Candidate>) {
         let mut failed_at = self.failed_at.lock();
         failed_at.retain(|_, at| at.elapsed() < RETRY_AFTER);
         let (mut all, mut owners, mut candidates) = (Vec::new(), Vec::new(), Vec::new());
+        let mut add = |held: &Arc<Held>, files: Vec<CachedFile>, is_served: bool| {
+            for file in files.into_iter().filter(|file| file.is_remote || held.journal.is_some()) {
+                let is_due = !failed_at.contains_key(&file.id);
+                let may_evict = is_due && is_served && held.journal.is_some();
+                candidates.push(Candidate { file, may_evict, may_fill: is_due });
+                owners.push(Arc::clone(held));
+            }
+        };
+        for (partition, journal) in self.host.cached_partitions() {
+            let files = partition.cached_files();
+            add(&Arc::new(Held { slot: None, partition, epoch: 0, journal, stored: None }), files, true);
+        }
         for slot in self.host.all_slots() {
             let Ok(partition) = slot.partition() else { continue };
             let files = partition.cached_files();
@@ -124,18 +147,13 @@ impl Work {
             let journal = journal_folder(&assignment).filter(|_| self.host.has_remote_files_for(&assignment));
             let is_served = slot.hindrance().is_none();
             let held = Arc::new(Held {
-                slot,
+                slot: Some(slot),
                 partition,
                 epoch: assignment.epoch,
                 journal,
                 stored: stored_folder(&assignment),
             });
-            for file in files.into_iter().filter(|file| file.is_remote || held.journal.is_some()) {
-                let is_due = !failed_at.contains_key(&file.id);
-                let may_evict = is_due && is_served && held.journal.is_some();
-                candidates.push(Candidate { file, may_evict, may_fill: is_due });
-                owners.push(Arc::clone(&held));
-            }
+            add(&held, files, is_served);
             all.push(held);
         }
         (all, owners, candidates)
@@ -160,13 +178,13 @@ impl Work {
 
     /// Only then does the clean-up wait for this executor's answer before it deletes an object.
     fn is_held(&self, held: &Held) -> bool {
-        self.host.lease.is_held() && held.slot.epoch() == Some(held.epoch)
+        self.host.lease.is_held() && held.slot.as_ref().is_none_or(|slot| slot.epoch() == Some(held.epoch))
     }
 
     fn succeeded(&self, held: &Held, outcome: Result<bool>) -> bool {
         outcome.unwrap_or_else(|error| {
             if self.is_held(held) {
-                warn!(place = %held.slot.place(), %error, "work on the disk cache failed and is tried again");
+                warn!(place = %held.place(), %error, "work on the disk cache failed and is tried again");
                 metrics::counter!(metric::DISK_CACHE_FAILURES).increment(1);
             }
             false
@@ -180,8 +198,9 @@ impl Work {
             Eviction::Done => return Ok(true),
             // Compaction has just written it.
             Eviction::NotStored => return Ok(false),
+            Eviction::Corrupt if held.slot.is_none() => return Ok(false),
             Eviction::Corrupt => {
-                warn!(place = %held.slot.place(), %file, "a corrupt object of a journal is uploaded again")
+                warn!(place = %held.place(), %file, "a corrupt object of a journal is uploaded again")
             }
         }
         let pin = held.partition.pin(None).map_err(failed)?;
@@ -193,19 +212,19 @@ impl Work {
 
     async fn fill(&self, held: &Held, file: Uuid) -> Result<bool> {
         let filled = held.partition.fill(file).await;
-        match &filled {
+        match (&filled, &held.slot) {
             // Compaction and aggregates have passed over it.
-            Ok(()) if held.slot.hindrance().is_none() => self.host.note_written(&held.partition),
-            Ok(()) => self.host.try_again(&held.slot).await,
-            Err(error) if error.is_damage() => self.host.report_damage(),
-            Err(_) => {}
+            (Ok(()), Some(slot)) if slot.hindrance().is_none() => self.host.note_written(&held.partition),
+            (Ok(()), Some(slot)) => self.host.try_again(slot).await,
+            (Err(error), _) if error.is_damage() => self.host.report_damage(),
+            _ => {}
         }
         filled.map(|()| true).map_err(|error| from_storage("filling a file", error))
     }
 
     /// `is_filled` says that the files which are still remote will stay so.
     async fn tend_all(self: Arc<Self>, all: Vec<Arc<Held>>, is_filled: bool) {
-        let current: HashSet<(PartitionId, u64)> = all.iter().map(|held| (held.slot.id, held.epoch)).collect();
+        let current: HashSet<(PartitionId, u64)> = all.iter().map(|held| (held.id(), held.epoch)).collect();
         self.described.lock().retain(|key| current.contains(key));
         for held in all {
             if self.is_held(&held) {
@@ -216,7 +235,7 @@ impl Work {
     }
 
     async fn tend(&self, held: &Held, is_filled: bool) -> Result<()> {
-        let (partition, key) = (&held.partition, (held.slot.id, held.epoch));
+        let (partition, key) = (&held.partition, (held.id(), held.epoch));
         let failed = |error| from_storage("tending remote files", error);
         if let Some(stored) = &held.stored {
             partition.redirect_remote_files(stored).await.map_err(failed)?;

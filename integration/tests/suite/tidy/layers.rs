@@ -62,6 +62,7 @@ const SCHEDULER: &[&str] = &[
     "survey",
     "failover",
     "departures",
+    "compute_groups",
     "former_owners",
     "version_pins",
     "working_columns",

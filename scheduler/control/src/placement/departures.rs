@@ -24,7 +24,7 @@ fn is_handed_over(state: &ClusterState, table: &Table, partition: &Partition) ->
 #[must_use]
 pub fn stop_matters(state: &ClusterState, executor: &ExecutorId) -> bool {
     state.cluster_version() >= ClusterVersion::V4
-        && state.live_executors().any(|other| other.id != *executor)
+        && state.live_owners().any(|other| other.id != *executor)
         && state.tables.values().any(|table| state.has_journals(table))
 }
 

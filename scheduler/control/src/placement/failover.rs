@@ -83,7 +83,8 @@ pub(super) fn needed_owners(table: &Table) -> usize {
 pub fn drop_replicas(state: &ClusterState, suspicions: &[Suspicion], policy: &PlacementPolicy) -> Option<Command> {
     let suspects: BTreeMap<&ExecutorId, Cause> =
         suspicions.iter().filter(|s| s.applies(state)).map(|s| (&s.executor, s.cause)).collect();
-    if 2 * suspects.len() > state.live_executors().count() {
+    let is_member = |id: &ExecutorId| state.executors.get(id).is_some_and(|executor| executor.group().is_some());
+    if 2 * suspects.keys().filter(|id| !is_member(id)).count() > state.live_owners().count() {
         return None;
     }
     let mut changes = Vec::new();

@@ -30,7 +30,7 @@ fn is_enough(groups: u32, executors: usize) -> bool {
 
 /// Those that are down count, so that a restart changes no group.
 fn executors(state: &ClusterState) -> usize {
-    state.executors.values().filter(|executor| !executor.draining).count()
+    state.executors.values().filter(|executor| !executor.draining && executor.group().is_none()).count()
 }
 
 /// The only bucket expression of a spec.

@@ -9,6 +9,8 @@
 //! The order of wishes: partitions of one table are spread evenly over the live executors; tables with nesting
 //! buckets line up, so that joins on the bucketed column find both sides on one executor; executors hold the same
 //! weight of data, then the same number of partitions. The same state always gives the same answer.
+#[doc(hidden)]
+pub mod compute_groups;
 mod default_replicas;
 #[doc(hidden)]
 pub mod departures;

@@ -55,7 +55,7 @@ fn change(
         }
         owners.truncate(wanted);
     }
-    for executor in partition.eligible.iter().filter_map(|id| state.executors.get(id)) {
+    for executor in partition.eligible.iter().filter_map(|id| state.executors.get(id)).filter(|e| e.group().is_none()) {
         let welcome = if served { owners.len() < wanted && executor.may_take() } else { is_live(state, &executor.id) };
         let is_needed = || owners.iter().filter(|id| !is_lost(state, partition, id)).count() < needed_owners(table);
         if welcome && (!barred.contains(&executor.id) || is_needed()) {

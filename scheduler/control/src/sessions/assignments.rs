@@ -2,7 +2,9 @@
 use std::collections::BTreeMap;
 
 use ancho_core::{
-    ids::{ExecutorId, TableId},
+    compute_group::PartitionSource,
+    error::{Error, Result},
+    ids::{ExecutorId, PartitionId, TableId},
     schema::to_ipc,
     spec::acceleration::{CHANGES_MODE, SNAPSHOT_MODE},
     table_options::STREAMING_COMPACTION,
@@ -37,6 +39,24 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
         })
         .collect();
     v1::Assignments { state_index: state.revision, partitions }
+}
+
+/// Where a member of a compute group gets a partition.
+///
+/// # Errors
+/// `StaleRoute` if it does not exist, `Unavailable` if no owner serves it.
+#[doc(hidden)]
+pub fn partition_source(state: &ClusterState, id: PartitionId) -> Result<PartitionSource> {
+    let gone = || Error::stale_route(format!("partition id {id} does not exist; read the routes again"));
+    let (table, partition) = state.find_partition(id).ok_or_else(gone)?;
+    let serving = partition.owners.iter().filter_map(|owner| state.serving(owner, partition));
+    let owners: Vec<String> = serving.map(|owner| owner.url.clone()).collect();
+    if owners.is_empty() {
+        return Err(super::wait::unserved(state, table, partition));
+    }
+    let journal = stored(state, table, partition, false).filter(|stored| stored.journaled);
+    let journal = journal.map(|journal| (journal.location, journal.folder));
+    Ok(PartitionSource { table: table.id, params: params_json(table), epoch: partition.epoch, owners, journal })
 }
 
 /// What is the same in the assignments of all partitions of a table.

@@ -1,7 +1,7 @@
 //! One session of one executor, from its hello to its end.
 use std::{pin::Pin, sync::Arc, time::Duration};
 
-use ancho_core::{error::Error, ids::ExecutorId, release::VersionRange};
+use ancho_core::{compute_group, error::Error, ids::ExecutorId, release::VersionRange};
 use ancho_proto::v1::{
     Ack, ClusterInfo, Copied, Hello, NotLeader, SessionDown, SessionUp, Welcome, session_down::Body as Down,
     session_up::Body as Up,
@@ -170,6 +170,10 @@ impl Session {
         let oldest = VersionRange::untag(&hello.version).1.min;
         let reached = |state: &ClusterState| state.cluster_version() >= oldest;
         let _ = wait_until(self.inner.raft.watch(), reached, Instant::now() + NAME_TIMEOUT).await;
+        if let Some(group) = compute_group::untag(VersionRange::untag(&hello.version).0).1 {
+            let joins = self.inner.raft.state().check_may_join(&ExecutorId(hello.executor_id.clone()), group);
+            joins.map_err(|error| End::Refused(error.message))?;
+        }
         check_release(hello, &self.inner.raft.state())?;
         // One that joined before a restore keeps the ID that the cluster had then.
         Ok(if hello.cluster_id.is_empty() { state.cluster_id.clone() } else { hello.cluster_id.clone() })

@@ -170,6 +170,8 @@ impl Catalog {
             stopped: false,
             ..*executor
         };
+        // A restore has nothing to ask of the members of compute groups.
+        let owners = state.executors.values().filter(|executor| executor.group().is_none());
         let cluster = Cluster {
             id: state.cluster_id.clone(),
             aliases: state.recovery.aliases.clone(),
@@ -178,7 +180,7 @@ impl Catalog {
             history: state.history().clone(),
             next_table: state.next_table,
             next_partition: state.next_partition,
-            executors: state.executors.iter().map(|(id, executor)| (id.clone(), down(executor))).collect(),
+            executors: owners.map(|executor| (executor.id.clone(), down(executor))).collect(),
             snapshots: state.snapshots.clone(),
             awaited: state.awaited.clone(),
             subscriptions: state.subscriptions.clone(),

@@ -387,7 +387,7 @@ impl Executor {
     /// Whether partitions may be given to it.
     #[must_use]
     pub fn may_take(&self) -> bool {
-        self.liveness == Liveness::Up && !self.draining
+        self.liveness == Liveness::Up && !self.draining && self.group().is_none()
     }
 }
 
@@ -420,5 +420,11 @@ impl ClusterState {
     /// Executors with a session.
     pub fn live_executors(&self) -> impl Iterator<Item = &Executor> {
         self.executors.values().filter(|e| e.liveness == Liveness::Up)
+    }
+
+    /// Those of them that are in no compute group.
+    #[doc(hidden)]
+    pub fn live_owners(&self) -> impl Iterator<Item = &Executor> {
+        self.live_executors().filter(|e| e.group().is_none())
     }
 }

@@ -29,6 +29,9 @@ impl ClusterState {
         if self.cluster_version >= ClusterVersion::V2 {
             executor.check_supports(self.cluster_version)?;
         }
+        if let Some(group) = executor.group() {
+            self.check_may_join(&executor.id, group)?;
+        }
         self.unlist_expired(&executor.id);
         if let Some(former) = self.executors.get_mut(&executor.id) {
             executor.draining = former.draining;
@@ -46,6 +49,18 @@ impl ClusterState {
         }
         self.executors.insert(executor.id.clone(), executor);
         Ok(Outcome::Done)
+    }
+
+    /// Checks that an executor can be a member of a compute group.
+    pub(crate) fn check_may_join(&self, id: &ExecutorId, group: &str) -> Result<(), Error> {
+        self.require(ClusterVersion::V4, "a compute group")?;
+        if self.owned_by(id).next().is_none() && self.moves_of(id).next().is_none() {
+            return Ok(());
+        }
+        Err(Error::conflict(format!(
+            "executor {id} owns partitions, so it cannot join compute group {group}; start it without --group and drain \
+             it first"
+        )))
     }
 
     /// Marks an executor down, unless it has started anew since.

@@ -82,6 +82,9 @@ fn check_table(state: &ClusterState, table: &Table, found: &mut Vec<String>) {
         if owners.len() != partition.owners.len() || !owners.iter().all(|o| state.executors.contains_key(*o)) {
             found.push(format!("ST-3: {place} has an unknown or repeated owner"));
         }
+        if owners.iter().any(|o| state.executors.get(*o).is_some_and(|executor| executor.group().is_some())) {
+            found.push(format!("ST-3: {place} is owned by a member of a compute group"));
+        }
         if partition.epoch == 0 {
             found.push(format!("ST-4: {place} is at epoch 0"));
         }

@@ -537,11 +537,12 @@ impl ClusterState {
         id
     }
 
-    /// Without repetitions and executors that are not registered (any more): the leader places what is left over.
+    /// Without repetitions, members of compute groups and executors that are not registered: the leader places what is left over.
     pub(super) fn known_owners(&self, owners: Vec<ExecutorId>) -> Vec<ExecutorId> {
         let mut known: Vec<ExecutorId> = Vec::with_capacity(owners.len());
         for owner in owners {
-            if self.executors.contains_key(&owner) && !known.contains(&owner) {
+            if self.executors.get(&owner).is_some_and(|executor| executor.group().is_none()) && !known.contains(&owner)
+            {
                 known.push(owner);
             }
         }

@@ -29,6 +29,7 @@
 //! stamper sees only released commands, so the proposer chooses the owners of new partitions.
 use ancho_core::{
     alter::ColumnChange,
+    compute_group,
     error::{Error, Result},
     release::{ClusterVersion, VersionRange},
     spec::DatasetSpec,
@@ -180,7 +181,14 @@ impl Executor {
     /// The number of its release.
     #[must_use]
     pub fn release(&self) -> &str {
-        VersionRange::untag(&self.version).0
+        compute_group::untag(VersionRange::untag(&self.version).0).0
+    }
+
+    /// The compute group that it is a member of. A member owns nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group(&self) -> Option<&str> {
+        compute_group::untag(VersionRange::untag(&self.version).0).1
     }
 
     /// The cluster versions that it supports.

@@ -7,6 +7,7 @@ use std::{
 
 use ancho_core::{
     compute::workload::Workload,
+    compute_group,
     error::{Error, Refinement, Result},
     identity::Role,
 };
@@ -55,15 +56,36 @@ impl ClassOption {
     }
 }
 
-/// A change of workload classes. An option without a value returns to its default.
+/// A change of workload classes. An option without a value returns to its default, and so does an empty `group`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClassChange {
-    Create { name: String, options: Vec<(ClassOption, Option<u64>)>, if_not_exists: bool },
-    Alter { name: String, options: Vec<(ClassOption, Option<u64>)> },
-    Drop { name: String, if_exists: bool },
-    Assign { name: String, user: String },
-    Grant { name: String, users: Vec<String>, revoke: bool },
+    Create {
+        name: String,
+        options: Vec<(ClassOption, Option<u64>)>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
+        if_not_exists: bool,
+    },
+    Alter {
+        name: String,
+        options: Vec<(ClassOption, Option<u64>)>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
+    },
+    Drop {
+        name: String,
+        if_exists: bool,
+    },
+    Assign {
+        name: String,
+        user: String,
+    },
+    Grant {
+        name: String,
+        users: Vec<String>,
+        revoke: bool,
+    },
 }
 
 /// The limits of a class.
@@ -85,6 +107,9 @@ pub(crate) struct Classes {
     assigned: Arc<BTreeMap<String, String>>,
     /// Class and grantee.
     granted: Arc<BTreeSet<(String, String)>>,
+    /// The compute groups, by class.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    groups: Arc<BTreeMap<String, String>>,
 }
 
 impl Classes {
@@ -98,6 +123,7 @@ impl Classes {
         let granted = self.granted.iter().filter(|(_, name)| name == EVERYONE || Some(name.as_str()) == user);
         Self {
             options: Arc::clone(&self.options),
+            groups: Arc::clone(&self.groups),
             assigned: Arc::new(assigned.map(|(user, class)| (user.clone(), class.clone())).collect()),
             granted: Arc::new(granted.cloned().collect()),
         }
@@ -119,7 +145,13 @@ impl Classes {
         Err(Error::not_found(format!("workload class {name} does not exist")).in_postgresql(Refinement::UnknownObject))
     }
 
-    fn create(&mut self, name: String, options: &[(ClassOption, Option<u64>)], if_not_exists: bool) -> Result<()> {
+    fn create(
+        &mut self,
+        name: String,
+        options: &[(ClassOption, Option<u64>)],
+        group: Option<String>,
+        if_not_exists: bool,
+    ) -> Result<()> {
         check_name("a workload class", &name)?;
         if self.has(&name) {
             let error = Error::already_exists(format!("workload class {name} already exists"));
@@ -128,10 +160,10 @@ impl Classes {
         if self.options.keys().filter(|name| built_in(name).is_none()).count() >= MAX_CLASSES {
             return Err(Error::invalid(format!("at most {MAX_CLASSES} workload classes can be created")));
         }
-        self.set(name, options)
+        self.set(name, options, group)
     }
 
-    fn set(&mut self, name: String, options: &[(ClassOption, Option<u64>)]) -> Result<()> {
+    fn set(&mut self, name: String, options: &[(ClassOption, Option<u64>)], group: Option<String>) -> Result<()> {
         let mut all = self.options.get(&name).cloned().unwrap_or_default();
         for &(option, value) in options {
             if let Some(value) = value {
@@ -139,6 +171,16 @@ impl Classes {
                 all.insert(option, value);
             } else {
                 all.remove(&option);
+            }
+        }
+        match group {
+            None => {}
+            Some(group) if group.is_empty() => {
+                Arc::make_mut(&mut self.groups).remove(&name);
+            }
+            Some(group) => {
+                compute_group::check_name(&group)?;
+                Arc::make_mut(&mut self.groups).insert(name.clone(), group);
             }
         }
         Arc::make_mut(&mut self.options).insert(name, all);
@@ -156,6 +198,7 @@ impl Classes {
             )));
         }
         Arc::make_mut(&mut self.options).remove(name);
+        Arc::make_mut(&mut self.groups).remove(name);
         Arc::make_mut(&mut self.granted).retain(|(class, _)| class != name);
         Ok(())
     }
@@ -233,14 +276,41 @@ impl ClusterState {
         access.unless(is_allowed, || format!("a grant of workload class {name}"))
     }
 
+    /// The compute group on which the queries of a class run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn compute_group_of(&self, class: &str) -> Option<&str> {
+        self.accounts.classes.groups.get(class).map(String::as_str)
+    }
+
+    /// Checks that a user may choose a compute group: as an admin, or by a class that runs on it.
+    ///
+    /// # Errors
+    /// `PermissionDenied`.
+    #[doc(hidden)]
+    pub fn check_compute_group(&self, access: &Access, name: &str) -> Result<()> {
+        let mut classes = self.accounts.classes.groups.iter().filter(|(_, group)| group.as_str() == name);
+        let is_allowed =
+            access.has_role(Role::Admin) || classes.any(|(class, _)| self.check_workload_class(access, class).is_ok());
+        access.unless(is_allowed, || format!("a grant of a workload class that runs on compute group {name}"))
+    }
+
+    /// Whether an executor or a class names this compute group.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_compute_group(&self, name: &str) -> bool {
+        self.executors.values().any(|executor| executor.group() == Some(name))
+            || self.accounts.classes.groups.values().any(|group| group == name)
+    }
+
     pub(super) fn change_classes(&mut self, change: ClassChange) -> Applied {
         match change {
-            ClassChange::Create { name, options, if_not_exists } => {
-                self.accounts.classes.create(name, &options, if_not_exists)?;
+            ClassChange::Create { name, options, group, if_not_exists } => {
+                self.accounts.classes.create(name, &options, group, if_not_exists)?;
             }
-            ClassChange::Alter { name, options } => {
+            ClassChange::Alter { name, options, group } => {
                 self.accounts.classes.require(&name)?;
-                self.accounts.classes.set(name, &options)?;
+                self.accounts.classes.set(name, &options, group)?;
             }
             ClassChange::Drop { name, if_exists } => {
                 if !if_exists || self.accounts.classes.has(&name) {
@@ -291,7 +361,10 @@ mod tests {
             cluster.ok(Command::Users(create));
         }
         let options = vec![(ClassOption::Slots, Some(2))];
-        cluster.0.change_classes(ClassChange::Create { name: "etl".into(), options, if_not_exists: false }).unwrap();
+        cluster
+            .0
+            .change_classes(ClassChange::Create { name: "etl".into(), options, group: None, if_not_exists: false })
+            .unwrap();
         cluster
     }
 
@@ -301,6 +374,7 @@ mod tests {
         let alter = |weight: Option<u64>, memory: Option<u64>| ClassChange::Alter {
             name: "background".into(),
             options: vec![(ClassOption::Weight, weight), (ClassOption::MemoryPercent, memory)],
+            group: None,
         };
         let limits = |state: &ClusterState| {
             let workload = state.workload_class("background").unwrap().workload;
@@ -315,6 +389,20 @@ mod tests {
 
         let stored: Catalog = serde_json::from_str(&serde_json::to_string(&Catalog::of(&state)).unwrap()).unwrap();
         assert_eq!(stored.cluster.accounts.classes, state.accounts.classes);
+    }
+
+    #[test]
+    fn a_compute_group_is_chosen_only_through_a_class_that_runs_on_it() {
+        let mut state = with_class().0;
+        let alter =
+            |group: &str| ClassChange::Alter { name: "etl".into(), options: Vec::new(), group: Some(group.into()) };
+        let may = |state: &ClusterState, user: &str| state.check_compute_group(&state.access_of(user), "bi").is_ok();
+        state.change_classes(ClassChange::Assign { name: "etl".into(), user: "ann".into() }).unwrap();
+        assert_eq!(state.change_classes(alter("B I")).unwrap_err().kind, ErrorKind::Invalid);
+        state.change_classes(alter("bi")).unwrap();
+        assert!(state.has_compute_group("bi") && may(&state, "ann") && !may(&state, "bob"));
+        state.change_classes(alter("")).unwrap();
+        assert!(state.compute_group_of("etl").is_none() && !may(&state, "ann"));
     }
 
     #[test]

@@ -1135,6 +1135,7 @@ components:
               url: { type: string }
               state: { type: string }
               draining: { type: boolean }
+              compute_group: { type: [string, "null"] }
               version: { type: string }
               streams: { type: integer }
               zone: { type: string, description: Empty if it names none. }

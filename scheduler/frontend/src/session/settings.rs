@@ -16,9 +16,10 @@ const MAX_SCHEMAS: usize = 32;
 
 /// The settings that a client can change. `schema` is another view of `search_path`, and outside a transaction
 /// `transaction_isolation` is one of `default_transaction_isolation`.
-const VARIABLE: [&str; 12] = [
+const VARIABLE: [&str; 13] = [
     "application_name",
     "client_min_messages",
+    "compute_group",
     "default_transaction_isolation",
     "default_transaction_read_only",
     "dialect",
@@ -92,6 +93,9 @@ pub struct Settings {
     /// The session's workload class; without it the user's. The scheduler replaces it by the class that applies.
     #[doc(hidden)]
     pub workload_class: Option<String>,
+    /// The session's compute group; without it that of the class. The scheduler replaces it by the group that applies.
+    #[doc(hidden)]
+    pub compute_group: Option<String>,
     dialect: SqlDialect,
     /// That of the front end, to which `RESET` returns.
     default_dialect: SqlDialect,
@@ -191,6 +195,7 @@ impl Settings {
             "search_path" => values::names_text(&self.search_path),
             "short_paths" => values::switch_text(self.short_paths()),
             "timezone" => values::zone_text(self.time_zone.as_deref().unwrap_or("UTC"), self.dialect.is_postgresql()),
+            "compute_group" => self.compute_group.clone().unwrap_or_default(),
             "workload_class" => self.workload_class.clone().unwrap_or_default(),
             name => FIXED.iter().find(|fixed| fixed.0 == name).map_or("", |fixed| fixed.1).to_owned(),
         })
@@ -254,6 +259,7 @@ impl Settings {
                     .ok_or_else(|| bad("a time zone such as 'Europe/Madrid' or '+02:00'"))?;
                 self.time_zone = Some(zone).filter(|zone| zone != "UTC");
             }
+            "compute_group" => self.compute_group = value.filter(|v| !v.is_empty()).map(str::to_owned),
             "workload_class" => self.workload_class = value.filter(|v| !v.is_empty()).map(str::to_owned),
             _ => value.map_or(Ok(()), |value| check_fixed(name, value))?,
         }
@@ -265,6 +271,7 @@ impl Settings {
         let is_set = [
             self.application_name.is_some(),
             self.message_level.is_some(),
+            self.compute_group.is_some(),
             self.isolation.is_some(),
             self.default_read_only,
             self.dialect.is_postgresql(),
@@ -335,6 +342,7 @@ mod tests {
             ("dialect", "PostgreSQL", "postgresql"),
             ("short_paths", "FALSE", "off"),
             ("workload_class", "default", "default"),
+            ("compute_group", "bi", "bi"),
             ("default_transaction_isolation", "SNAPSHOT", "repeatable read"),
             ("transaction_isolation", "Serializable", "serializable"),
             ("schema", "a, b", "a, b"),

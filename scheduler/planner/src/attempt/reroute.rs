@@ -63,8 +63,8 @@ fn reason(
     let is_useful = if there.peek().is_some() {
         there.all(|read| is_replicated(read) && has_other(read))
     } else {
-        // It may run a later stage.
-        is_news && reads.iter().any(is_replicated)
+        // It may run a later stage. A member of a compute group must not end the plans of others.
+        is_news && suspect.group().is_none() && reads.iter().any(is_replicated)
     };
     is_useful.then(|| Error::stale_route(format!("probes of executor {url} fail")))
 }

@@ -68,7 +68,9 @@ impl PublishedTable {
         if let Some(topology) = session.config().get_extension::<Topology>() {
             // Only executors can read a snapshot.
             let others = topology.of_other_releases();
-            if !others.is_empty() && others.len() == topology.state.live_executors().count() {
+            let is_in_group =
+                session.config().get_extension::<crate::distribute::compute_group::ComputeGroup>().is_some();
+            if !is_in_group && !others.is_empty() && others.len() == topology.state.live_owners().count() {
                 if !self.journals.is_empty() {
                     let text = "reading a journal needs an executor of this scheduler's release; finish the upgrade";
                     return Err(ancho_common::error::Error::unsupported(text).into());

@@ -142,6 +142,7 @@ fn executors(state: &ClusterState) -> Columns {
         ("zone", texts(&all, |e| &e.zone)),
         ("has_disk_space", flags(&all, |e| state.has_room(&e.id, 0))),
         ("name", texts(&all, |e| state.executor_name(&e.id).unwrap_or_default())),
+        ("compute_group", optional_texts(&all, |e| e.group())),
     ]
 }
 

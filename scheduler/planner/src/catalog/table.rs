@@ -27,6 +27,7 @@ use datafusion::{
 use super::{aggregates, scope::Scope};
 use crate::{
     distribute::{
+        compute_group::ComputeGroup,
         gather::GatherExec,
         partitioners::bucket_layout,
         topology::{FEW_PARTITIONS, QueryTables, Topology},
@@ -106,7 +107,8 @@ impl AnchoTable {
         }
         let named = self.schema.fields().len() > self.table.schema.0.fields().len();
         let others = session.config().get_extension::<QueryTables>().unwrap_or_default();
-        let partitions = topology.place_among(&self.table, &kept, named, &others.0)?;
+        let group = session.config().get_extension::<ComputeGroup>();
+        let partitions = topology.place_among(&self.table, &kept, named, &others.0, group.as_deref())?;
         let layout = bucket_layout(&partitioner).map(|(_, layout)| layout);
         Ok(ScanSource {
             table_id: self.table.id,

@@ -24,5 +24,6 @@ pub(super) fn columns(state: &ClusterState) -> Columns {
         ("built_in", flags(&all, |(_, is_built_in)| *is_built_in)),
         ("users", users(0)),
         ("grantees", users(1)),
+        ("compute_group", optional_texts(&all, |(name, _)| state.compute_group_of(name))),
     ]
 }

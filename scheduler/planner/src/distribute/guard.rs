@@ -5,7 +5,8 @@
 //! scan is split into as many variants as its stage has tasks; the scans of one stage agree on their executors; the
 //! variants together read each partition once, also of a snapshot; nothing below relies on an order across a shuffle or on range
 //! partitioning; no rows between stages are of a type that the library announces as another one; a small table, which every task
-//! reads in full, is on the build side of a join; a shuffle to buckets sends each to the task that reads it.
+//! reads in full, is on the build side of a join; a shuffle to buckets sends each to the task that reads it. The scans of a
+//! compute group's query run on its members, and no others on a member of any group.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
@@ -26,9 +27,11 @@ use datafusion::{
         joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec, PartitionMode},
         repartition::RepartitionExec,
     },
+    prelude::SessionConfig,
 };
 use datafusion_distributed::{DistributedExec, DistributedLeafExec, NetworkBoundaryExt, NetworkShuffleExec};
 
+use super::{compute_group::ComputeGroup, topology::Topology};
 use crate::refusal::{PlanError, PlanResult, Replan};
 
 /// Checks a plan before it runs.
@@ -42,6 +45,33 @@ pub fn check(plan: &Arc<dyn ExecutionPlan>) -> PlanResult<()> {
     };
     for child in distributed.children() {
         walk(child, None)?;
+    }
+    Ok(())
+}
+
+/// As [`check`], and that the plan keeps to the compute group of its session, or to none.
+pub(crate) fn check_in(plan: &Arc<dyn ExecutionPlan>, config: &SessionConfig) -> PlanResult<()> {
+    check(plan)?;
+    let Some(topology) = config.get_extension::<Topology>() else { return Ok(()) };
+    let group = config.get_extension::<ComputeGroup>();
+    if let Some(group) = &group
+        && plan.is::<DistributedExec>()
+        && group.members(&topology.state).is_empty()
+    {
+        return Err(group.has_no_member().into());
+    }
+    let executors = topology.state.executors.values();
+    let groups: BTreeMap<&str, &str> = executors.filter_map(|e| Some((e.id.0.as_str(), e.group()?))).collect();
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let wanted = group.as_ref().map(|group| group.name.as_str());
+    for scan in scans(plan) {
+        for placed in &scan.partitions {
+            if groups.get(placed.owner.executor.as_str()).copied() != wanted {
+                return Err(unsafe_plan(&format!("table {} would be read in another compute group", scan.table)));
+            }
+        }
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 //!
 //! [`topology`] is the view of the cluster that a query is planned on. [`guard`] rejects a plan that would not read each
 //! partition exactly once.
+pub(crate) mod compute_group;
 mod demand;
 mod detector;
 pub mod gather;

@@ -107,8 +107,9 @@ impl Suspects {
             }
             let state = Arc::clone(&states.borrow());
             let ids = self.detector.lock().begin_links();
-            let urls: BTreeMap<String, ExecutorId> =
-                ids.into_iter().filter_map(|id| Some((state.executors.get(&id)?.url.clone(), id))).collect();
+            // A member of a compute group that is cut off must not cost an owner its replicas.
+            let url = |id: &ExecutorId| state.executors.get(id).filter(|e| e.group().is_none()).map(|e| e.url.clone());
+            let urls: BTreeMap<String, ExecutorId> = ids.into_iter().filter_map(|id| Some((url(&id)?, id))).collect();
             let calls: Vec<_> = urls.keys().map(|url| broken_links(channels, url, &urls)).collect();
             // An older release does not know the call.
             let broken: Vec<Link> = join_all(calls).await.into_iter().flatten().flatten().collect();

@@ -1,6 +1,6 @@
 //! Executors that hold their lease but are slow or unreachable. Reads avoid them, and statements stop waiting for them.
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc, OnceLock,
         atomic::{AtomicUsize, Ordering},
@@ -64,6 +64,13 @@ impl Suspects {
     #[must_use]
     pub fn problems(&self) -> BTreeMap<String, String> {
         self.all_problems().into_iter().map(|(url, problem)| (url, problem.text)).collect()
+    }
+
+    /// The URLs of those that are not merely slow.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unreachable(&self) -> BTreeSet<String> {
+        self.all_problems().into_iter().filter(|(_, problem)| !problem.slow).map(|(url, _)| url).collect()
     }
 
     /// The executors whose replicas should be dropped.

@@ -12,12 +12,16 @@ use ancho_common::{
     },
 };
 use ancho_control::{
-    placement::readers::{ReadPreference, readers_among},
+    placement::{
+        compute_groups::GroupReaders,
+        readers::{ReadPreference, readers_among},
+    },
     sessions::unserved,
     state::{ClusterState, Executor, Partition, Table},
 };
 
 use super::{
+    compute_group::ComputeGroup,
     demand::demand,
     partitioners::{Partitioners, bucket_layout},
 };
@@ -60,21 +64,30 @@ impl Topology {
     /// # Errors
     /// `Unavailable`, naming table and partition, where no owner can serve it now.
     pub fn place(&self, table: &Table, partitions: &[&Partition], named: bool) -> Result<Vec<PlacedPartition>> {
-        self.place_among(table, partitions, named, &[])
+        self.place_among(table, partitions, named, &[], None)
     }
 
-    /// As [`Self::place`], choosing the replicas that meet those of the query's `others`.
+    /// As [`Self::place`], choosing the replicas that meet those of the query's `others`, or else the members of its `group`.
     pub(crate) fn place_among(
         &self,
         table: &Table,
         partitions: &[&Partition],
         named: bool,
         others: &[Arc<Table>],
+        group: Option<&ComputeGroup>,
     ) -> Result<Vec<PlacedPartition>> {
         let bucket_position = match table.partition_spec.expressions.len() {
             0 | 1 => Some(0),
             _ => bucket_layout(&*self.partitioners.of(table)?).map(|(position, _)| position),
         };
+        if let Some(group) = group {
+            let readers = GroupReaders::new(group.members(&self.state), table);
+            let place = |partition: &&Partition| -> Result<PlacedPartition> {
+                let member = readers.reader(partition).ok_or_else(|| group.has_no_member())?;
+                Ok(self.place_at(partition, member, bucket_position))
+            };
+            return partitions.iter().filter(|p| p.version > 0).map(place).collect();
+        }
         let chooses = !named && partitions.iter().any(|p| p.owners.len() > 1);
         let readers = chooses.then(|| self.readers(table, partitions, others));
         let place = |partition: &&Partition| {
@@ -107,11 +120,11 @@ impl Topology {
         readers_among(&self.state, few.as_ref().unwrap_or(table), others, &self.preference, Some(&plan_key()))
     }
 
-    /// The executors that are up and have another plan key. They must get no plan.
+    /// The executors of no group that are up and have another plan key. They must get no plan.
     #[must_use]
     pub fn of_other_releases(&self) -> Vec<Slot> {
         let key = plan_key();
-        self.state.live_executors().filter(|executor| executor.plan_key != key).map(slot).collect()
+        self.state.live_owners().filter(|executor| executor.plan_key != key).map(slot).collect()
     }
 
     fn place_at(&self, partition: &Partition, owner: &Executor, bucket_position: Option<usize>) -> PlacedPartition {

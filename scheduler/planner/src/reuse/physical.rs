@@ -26,7 +26,7 @@ use url::Url;
 use super::{bind, commits};
 use crate::{
     catalog::table::AnchoTable,
-    distribute::{guard, topology::Topology},
+    distribute::{compute_group::ComputeGroup, guard, topology::Topology},
     optimizer::hints::{REUSE_PHYSICAL_PLANS, is_enabled},
     reads::ReadSet,
     statistics::Generations,
@@ -103,7 +103,7 @@ impl PhysicalPlan {
         if workers != self.workers || !self.tables.iter().all(is_alike) || !self.statistics.are_current(session) {
             return None;
         }
-        let mut versions = Versions::new();
+        let (mut versions, group) = (Versions::new(), session.config().get_extension::<ComputeGroup>());
         for scan in &self.scans {
             let (then, now) =
                 (self.tables.iter().find(|table| table.id == scan.table_id)?, tables.get(&scan.table_id)?);
@@ -114,7 +114,7 @@ impl PhysicalPlan {
                 return None;
             }
             let read: Vec<_> = scan.partitions.iter().filter_map(|p| now.partitions.get(&p.scan.partition)).collect();
-            let placed = topology.place_among(now, &read, false, &self.tables).ok()?;
+            let placed = topology.place_among(now, &read, false, &self.tables, group.as_deref()).ok()?;
             versions.extend(commits::new_versions(&scan.partitions, &placed)?);
         }
         Some(versions)

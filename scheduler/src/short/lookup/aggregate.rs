@@ -30,8 +30,9 @@ const MAX_BYTES: usize = 8 << 20;
 pub(super) async fn rows(run: &Run<'_>, scan: &MaintainedScan) -> Option<Vec<RecordBatch>> {
     let table = run.state.tables.get(&scan.table)?;
     let mut owners = BTreeMap::<&ExecutorId, (&Executor, Vec<ScanPartition>)>::new();
+    let group = run.group_readers(table);
     for partition in table.partitions.values().filter(|partition| partition.version > 0) {
-        let owner = run.reader(partition)?;
+        let owner = run.reader(group.as_ref(), partition)?;
         let Target { partition, epoch, version, write_id } = target(partition);
         let (_, partitions) = owners.entry(&owner.id).or_insert_with(|| (owner, Vec::new()));
         partitions.push(ScanPartition { partition, epoch, version, write_id, staged: None });

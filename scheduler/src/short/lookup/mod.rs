@@ -63,7 +63,8 @@ impl Lookups {
         let Some((template, state)) = Template::of(runner, context, shape).await? else { return Ok(None) };
         let Some(values) = template.values(shape, parameters) else { return Ok(None) };
         let _span = Span::child("execute");
-        let run = Run { runner, owners: &self.owners, template: &template, state: &state };
+        let group = context.settings.compute_group.as_deref();
+        let run = Run { runner, owners: &self.owners, template: &template, state: &state, group };
         let (kind, batches) = match &template.plan.aggregate {
             Some(scan) if values.len() == 1 => ("aggregate", Box::pin(aggregate::rows(&run, scan)).await),
             Some(_) => return Ok(None),

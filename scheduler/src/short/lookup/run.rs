@@ -5,8 +5,12 @@ use ancho_common::{
     error::Result,
     ids::ExecutorId,
     lookup::{MAX_LOOKUPS, Target},
+    plan::session::plan_key,
 };
-use ancho_control::state::{ClusterState, Executor, Partition};
+use ancho_control::{
+    placement::compute_groups::{GroupReaders, members},
+    state::{ClusterState, Executor, Partition, Table},
+};
 use ancho_planner::lookup::KeyedScan;
 use ancho_proto::v1::{GetLookup, GetResult};
 use arrow::{
@@ -32,6 +36,8 @@ pub(super) struct Run<'a> {
     pub(super) owners: &'a Owners,
     pub(super) template: &'a Arc<Template>,
     pub(super) state: &'a ClusterState,
+    /// The compute group that reads in place of the owners.
+    pub(super) group: Option<&'a str>,
 }
 
 /// The look-ups for one executor, with the bound row that each is for.
@@ -78,16 +84,31 @@ impl<'a> Run<'a> {
     /// Each look-up with its owner and its row of values.
     fn lookups(&self, scan: &KeyedScan, values: &[Values]) -> Option<Vec<(&'a Executor, usize, GetLookup)>> {
         let (table, mut lookups) = (self.state.tables.get(&scan.table)?, Vec::new());
+        let group = self.group_readers(table);
         for (row, values) in values.iter().enumerate() {
             for (partition, keys) in self.template.plan.split(table, &values.all, &values.items)? {
-                lookups.push((self.reader(partition)?, row, scan.shape.request(target(partition), &keys).ok()?));
+                lookups.push((
+                    self.reader(group.as_ref(), partition)?,
+                    row,
+                    scan.shape.request(target(partition), &keys).ok()?,
+                ));
             }
         }
         Some(lookups)
     }
 
-    /// The first owner that serves, since the primary has a commit first. Of several, one that is not avoided.
-    pub(super) fn reader(&self, partition: &Partition) -> Option<&'a Executor> {
+    /// The members that read a table, if the statement runs on a compute group.
+    pub(super) fn group_readers(&self, table: &Table) -> Option<GroupReaders<'a>> {
+        let (group, suspects) = (self.group?, self.runner.engine.suspects());
+        Some(GroupReaders::new(members(self.state, group, &plan_key(), &suspects.unreachable()), table))
+    }
+
+    /// A member of the `group`, or else the first owner that serves, since the primary has a commit first. Of several, one
+    /// that is not avoided.
+    pub(super) fn reader(&self, group: Option<&GroupReaders<'a>>, partition: &Partition) -> Option<&'a Executor> {
+        if let Some(group) = group {
+            return group.reader(partition);
+        }
         let state = self.state;
         if partition.owners.len() == 1 {
             return state.serving_primary(partition);

@@ -35,11 +35,12 @@ impl StatementContext {
             }
         };
         let (query, options) = (&query, &write_options(&copy.files)?);
+        let reader = self.only_reading(true);
         let doing = &format!("copying to {}", copy.files.from);
         if NewDirectory::is_named_by(&copy.files.from) || !copy.partition_by.is_empty() {
             let directory = caller.unless_gone(Box::pin(NewDirectory::create(&copy.files, options))).await?;
             let target = &directory;
-            let written = Box::pin(self.attempts(|_, attempt| async move {
+            let written = Box::pin(reader.attempts(|_, attempt| async move {
                 let (plan, schema) =
                     caller.unless_gone(self.exported(&attempt, query, parameters, options.format()).boxed()).await?;
                 caller.unless_gone(Box::pin(target.write(&attempt, plan, schema, copy))).await
@@ -51,18 +52,19 @@ impl StatementContext {
             let finished = caller.await_store_leaving(left, directory.finish(written).boxed()).await;
             return finished.map_err(|error| failure.unwrap_or(error).context(doing));
         }
-        self.attempts(|_, attempt| async move {
-            let file = caller.unless_gone(NewFile::create(&copy.files)).await?;
-            let (plan, schema) =
-                caller.unless_gone(self.exported(&attempt, query, parameters, options.format()).boxed()).await?;
-            // If this is cancelled, dropping the file removes its parts.
-            let work = async move {
-                let rows = attempt.stream(plan).await.map_err(|failure| failure.error)?;
-                write_file(file, rows, schema, options, copy.style).await
-            };
-            Ok(caller.unless_gone(work).await.map_err(|e| e.context(doing))?)
-        })
-        .await
+        reader
+            .attempts(|_, attempt| async move {
+                let file = caller.unless_gone(NewFile::create(&copy.files)).await?;
+                let (plan, schema) =
+                    caller.unless_gone(self.exported(&attempt, query, parameters, options.format()).boxed()).await?;
+                // If this is cancelled, dropping the file removes its parts.
+                let work = async move {
+                    let rows = attempt.stream(plan).await.map_err(|failure| failure.error)?;
+                    write_file(file, rows, schema, options, copy.style).await
+                };
+                Ok(caller.unless_gone(work).await.map_err(|e| e.context(doing))?)
+            })
+            .await
     }
 
     /// The plan of the rows, and their columns in a file.

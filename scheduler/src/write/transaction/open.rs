@@ -211,6 +211,11 @@ impl Transaction {
         Ok(())
     }
 
+    /// Whether it has changed neither rows nor definitions.
+    pub(crate) fn is_unchanged(&self) -> bool {
+        self.inner.lock().is_unchanged()
+    }
+
     pub(crate) fn change_settings(&self, change: impl FnOnce(&mut SettingsLog) -> Result<()>) -> Result<()> {
         change(&mut self.inner.lock().settings)
     }

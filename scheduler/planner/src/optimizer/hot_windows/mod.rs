@@ -26,7 +26,7 @@ use self::calls::Calls;
 pub(crate) use self::nodes::PiecesPlanner;
 use super::{cost::size::largest_input, hints::is_enabled};
 use crate::{
-    distribute::topology::Topology,
+    distribute::{compute_group, topology::Topology},
     statistics::{Estimator, FrequentKey, LARGE_WINDOW_ROWS, large_windows},
 };
 
@@ -73,8 +73,10 @@ pub(super) fn rewrite(
 /// The streams that the cluster runs at once for a query; `None` if the rule does not apply.
 fn streams(session: &SessionState) -> Option<usize> {
     let topology = session.config().get_extension::<Topology>().filter(|topology| !topology.gather)?;
-    let streams: usize =
-        topology.state.live_executors().map(|executor| topology.streams.min(executor.streams as usize)).sum();
+    let streams: usize = compute_group::executors(&topology.state, session.config())
+        .iter()
+        .map(|executor| topology.streams.min(executor.streams as usize))
+        .sum();
     (streams >= MIN_STREAMS && is_enabled(session, NAME)).then_some(streams)
 }
 

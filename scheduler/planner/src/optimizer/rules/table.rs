@@ -239,7 +239,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         optional("ancho_index_joins", Part, "A scan looks those keys up in a secondary index"),
         required("ancho_cooperative_yield", Distributed(|plan, _| Ok(pace(plan)?)),
             "Makes long-running operators yield"),
-        required("ancho_guard", Distributed(|plan, _| guard::check(&plan).map(|()| plan)),
+        required("ancho_guard", Distributed(|plan, from| guard::check_in(&plan, from.session.config()).map(|()| plan)),
             "Rejects a plan unless it reads each partition exactly once"),
         required("ancho_exchanges", Distributed(|plan, from| Ok(exchanges::rewrite(plan, from)?)),
             "Changes how rows travel between stages, by the next three rules"),

@@ -10,7 +10,9 @@ use datafusion::{
 
 use super::sizes_stages;
 use crate::{
-    catalog::table::scanned_table, distribute::topology::Topology, optimizer::cost::size::largest_input,
+    catalog::table::scanned_table,
+    distribute::{compute_group, topology::Topology},
+    optimizer::cost::size::largest_input,
     statistics::Estimator,
 };
 
@@ -60,7 +62,7 @@ pub(crate) fn fewer_streams(
         }
         open.extend(node.inputs());
     }
-    let executors = topology.state.live_executors().count().clamp(1, MAX_SHARING_EXECUTORS);
+    let executors = compute_group::executors(&topology.state, session.config()).len().clamp(1, MAX_SHARING_EXECUTORS);
     let needed = streams_for(rows, executors);
     (needed < topology.streams).then_some(needed)
 }
