@@ -134,6 +134,11 @@ mod store {
         }
 
         #[test]
+        fn a_dashboard_is_measured_beside_a_compute_group() {
+            ratios("groups", ["a dashboard beside a busy group", "with that load on the owners"]);
+        }
+
+        #[test]
         fn growth_is_measured() {
             ratios("growth --rows 4000000", ["two join two", "the slowest query"]);
         }

@@ -1,4 +1,5 @@
 //! Plans of a cluster of two executors: where rows are shuffled, where they need not be, and what the guard refuses.
+mod compute_groups;
 mod full;
 mod long_lists;
 

@@ -68,6 +68,12 @@ impl Processes {
     /// Starts another executor, without waiting for it.
     #[doc(hidden)]
     pub fn add_executor(&mut self) -> anyhow::Result<()> {
+        self.add_executor_with("")
+    }
+
+    /// Starts another executor with more flags, without waiting for it.
+    #[doc(hidden)]
+    pub fn add_executor_with(&mut self, flags: &str) -> anyhow::Result<()> {
         let (builder, index) = (&self.builder, self.executors.len());
         let binary = builder.binary.clone().map_or_else(binary, Ok)?;
         let node = self.node(&binary, &format!("executor-{}", index + 1), &builder.environment);
@@ -75,6 +81,7 @@ impl Processes {
         let (host, port, metrics_port) = (builder.options.schedulers + index, free_port()?, free_port()?);
         let mut arguments = builder.executor_arguments(port, metrics_port, &internal, &node.data_dir);
         arguments.extend(["--advertise-url".to_owned(), builder.advertise(host, port)?]);
+        arguments.extend(flags.split_whitespace().map(str::to_owned));
         self.executors.push(builder.hosted(host, Node { arguments, metrics_port, ..node }));
         self.executors[index].spawn()
     }

@@ -36,6 +36,7 @@ const FORMATS: &[(&str, &[&str])] = &[
         "node_calls",
         &[
             "common/core/src/store/cold_tier",
+            "common/core/src/runtime/compute_group.rs",
             "common/core/src/runtime/disk.rs",
             "common/core/src/runtime/usage.rs",
             "scheduler/control/src/placement/failover.rs",

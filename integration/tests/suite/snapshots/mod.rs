@@ -2,6 +2,7 @@
 mod automatic;
 mod bootstrap;
 mod checkpoints;
+mod compute_groups;
 mod damaged;
 mod datasets;
 mod dialects;

@@ -3,6 +3,7 @@ mod cache;
 mod cleanup;
 mod cluster;
 mod commits;
+mod groups;
 mod moves;
 mod past;
 mod tpch;
@@ -44,6 +45,8 @@ enum Section {
     Mirror,
     /// One key of a former version, and UNDROP
     Undo,
+    /// A dashboard on the owners beside a busy compute group
+    Groups,
 }
 
 /// How to measure.
@@ -128,6 +131,7 @@ impl Setup<'_> {
             Section::Commits => Box::pin(commits::measure(self, findings)).await,
             Section::Mirror => Box::pin(past::mirror(self, findings)).await,
             Section::Undo => Box::pin(past::undo(self, findings)).await,
+            Section::Groups => Box::pin(groups::measure(self, findings)).await,
         }
     }
 

@@ -50,3 +50,17 @@ fn version_1_is_applied_and_stored_as_by_the_first_release() {
     assert_eq!(serde_json::to_value(&cluster.0).unwrap()["cluster_version"], 2);
     cluster.0.require(ClusterVersion::V2, "this").unwrap();
 }
+
+#[test]
+fn a_member_of_a_compute_group_needs_version_4_and_owns_nothing() {
+    let (mut cluster, member) = (Cluster::default(), "0.3.0+group.bi+cluster.4-4");
+    assert_eq!(cluster.refused(register("m", member)).kind, ErrorKind::Unsupported);
+    cluster.ok(raise(4));
+    cluster.ok(register("m", member));
+    cluster.ok(register("a", "0.3.0+cluster.1-4"));
+    let known = &cluster.0.executors[&id("m")];
+    assert_eq!((known.release(), known.group(), known.may_take()), ("0.3.0", Some("bi"), false));
+    cluster.create(crate::state::testing::new_table("t", 2, &["m", "a"]));
+    assert_eq!([id("m"), id("a")].map(|id| cluster.0.owned_by(&id).count()), [0, 1]);
+    assert_eq!(cluster.refused(register("a", member)).kind, ErrorKind::Conflict);
+}
