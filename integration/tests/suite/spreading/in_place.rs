@@ -9,7 +9,7 @@ use futures::stream;
 use super::{snapshots::SUMS, *};
 
 /// Even small writes make files.
-const CREATE: &str = "CREATE TABLE t (k BIGINT) WITH (cayenne_tail_max_bytes = 0)";
+const CREATE: &str = "CREATE TABLE t (k BIGINT) WITH (cayenne_tail_max_bytes = 0, undo_retention = '1h')";
 const FILL: &str = "INSERT INTO t SELECT * FROM range(0, 900)";
 const RELAYOUTS: &str = "SELECT count(*) FROM system.relayouts";
 const FIRST_ROWS: &str = "SELECT rows FROM system.partitions WHERE table_name = 't' ORDER BY partition_id LIMIT 1";

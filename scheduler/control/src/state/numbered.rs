@@ -8,6 +8,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, TableId},
     partition::{PartitionKey, PartitionSpec},
+    release::ClusterVersion,
 };
 use serde::{Deserialize, Serialize};
 
@@ -61,7 +62,9 @@ impl ClusterState {
 
     /// Notes a part that is about to be committed. Numbered partitions need cluster version 3, which gates the entry.
     pub(super) fn note_changes(&mut self, table: TableId, part: &StagedPart, overwrite: bool) {
-        let table = self.tables.get(&table).filter(|table| table.partition_spec.is_numbered());
+        // From cluster version 4 on, the one partition of a keyless table may become the first of several.
+        let may_grow = |table: &Table| self.cluster_version() >= ClusterVersion::V4 && table.takes_rows_anywhere();
+        let table = self.tables.get(&table).filter(|table| table.partition_spec.is_numbered() || may_grow(table));
         let Some(partition) = table.and_then(|table| table.partitions.get(&part.partition)) else { return };
         let mut last = self.last_changes_of(partition);
         if part.rows > 0 {
@@ -107,7 +110,7 @@ impl ClusterState {
 
 #[cfg(test)]
 mod tests {
-    use ancho_core::{ids::WriteId, release::ClusterVersion};
+    use ancho_core::ids::WriteId;
 
     use super::*;
     use crate::state::{
