@@ -8,10 +8,11 @@ use ancho_common::{
     spec::DatasetSpec,
     table_options::{COPIES_FILES, TableOptions, cold::is_of_cold_tier},
 };
-use ancho_control::state::{Dataset, NewPartition, NewTable, Table, TableName};
+use ancho_control::state::{Dataset, NewTable, Table, TableName};
 use arrow::datatypes::SchemaRef;
 
 use super::apply::{is_made_for, table_of};
+use crate::write::difference::with_layout;
 
 /// How a mirror stores one snapshot.
 pub(super) struct MirrorLayout {
@@ -45,13 +46,11 @@ impl MirrorLayout {
 
     /// A table that it fits.
     pub(super) fn new_table(&self, name: TableName, schema: SchemaRef, dataset: Dataset) -> Result<NewTable> {
-        let mut table = table_of(&self.spec, name, schema, dataset)?;
-        if let Some(layout) = self.copied.as_ref().filter(|layout| layout.auto_layout().is_some()) {
-            table.partition_spec = layout.clone();
-            let keys = table.validate()?.enumerated_keys().unwrap_or_default();
-            table.partitions = keys.into_iter().map(|key| NewPartition { key, owners: Vec::new() }).collect();
+        let table = table_of(&self.spec, name, schema, dataset)?;
+        match &self.copied {
+            Some(layout) => with_layout(table, layout),
+            None => Ok(table),
         }
-        Ok(table)
     }
 }
 

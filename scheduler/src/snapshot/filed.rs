@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_common::{
     error::Result,
     ids::TableId,
+    partition::PartitionSpec,
     snapshot::{Head, HeadEntry, SnapshotLocation, names},
 };
 use ancho_control::state::{ClusterState, PublishedSnapshot, TableName, locations::listed_in, lookup::existing};
@@ -61,6 +62,15 @@ pub(crate) fn folders(state: &ClusterState, name: &TableName) -> Vec<Folder> {
 /// # Errors
 /// `NotFound`; `Invalid` if the table has no location; as [`Contents::open`].
 pub(super) async fn open(state: &ClusterState, name: &TableName, id: Uuid) -> Result<Contents> {
+    open_with_layout(state, name, id).await.map(|(_, contents, _)| contents)
+}
+
+/// Also returns where it is, and how its rows are partitioned if it says so.
+pub(crate) async fn open_with_layout(
+    state: &ClusterState,
+    name: &TableName,
+    id: Uuid,
+) -> Result<(Folder, Contents, Option<PartitionSpec>)> {
     let folders = folders(state, name);
     if folders.is_empty() {
         listed_in(state, &*existing(state, name)?)?;
@@ -68,7 +78,9 @@ pub(super) async fn open(state: &ClusterState, name: &TableName, id: Uuid) -> Re
     for folder in folders {
         let entry = folder.entries().await?.into_iter().find(|entry| entry.id == id);
         if let Some(entry) = entry {
-            return Contents::open(&folder.location, &folder.location.open()?, &folder.path, &entry).await;
+            let store = folder.location.open()?;
+            let (contents, layout) = Contents::open_with_layout(&folder.location, &store, &folder.path, &entry).await?;
+            return Ok((folder, contents, layout));
         }
     }
     Err(Head::new(&name.to_string(), "").unknown(id))

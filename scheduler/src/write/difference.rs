@@ -20,7 +20,7 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, NewPartition, Partition, Protection, StagedPart, Table, relayout::RelayoutChange},
+    state::{ClusterState, Command, NewPartition, NewTable, Partition, Protection, StagedPart, Table, relayout::RelayoutChange},
 };
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, future::try_join_all};
@@ -169,6 +169,16 @@ impl Writer {
         }
         Ok(parts)
     }
+}
+
+/// A table that declares what `layout` does, with its partitions if that is automatic.
+pub(crate) fn with_layout(mut table: NewTable, layout: &PartitionSpec) -> Result<NewTable> {
+    if let Some(automatic) = layout.auto_layout() {
+        table.partition_spec = layout.clone();
+        table.partitions = automatic.keys().into_iter().map(|key| NewPartition { key, owners: Vec::new() }).collect();
+        table.validate()?;
+    }
+    Ok(table)
 }
 
 /// The partitions of a snapshot that have rows.

@@ -146,7 +146,7 @@ fn a_replicated_mirror_of_a_keyed_table_reads_only_what_changed() {
         let server = S3Server::start().await?;
         let mut pair = Pair::start(&server, ", replicas: 2").await?;
         pair.create("PRIMARY KEY", ", indexes = 'v'", "").await?;
-        let all = pair.change(&format!("INSERT INTO t {ROWS}")).await?;
+        let all = pair.change(&format!("INSERT INTO t {ROWS}; DELETE FROM t WHERE k % 10 = 7")).await?;
         ensure!(all.downloaded > 5 * METADATA, "{all:?}");
         pair.same_layout().await?;
         let (first, oldest) = (pair.newest_snapshot().await?, rows(&pair.publisher, "SELECT * FROM t").await?);
@@ -167,6 +167,16 @@ fn a_replicated_mirror_of_a_keyed_table_reads_only_what_changed() {
         pair.publisher.update("UNPIN SNAPSHOT OF t").await?;
         pair.refresh(&rows(&pair.publisher, "SELECT * FROM t").await?).await?;
         pair.small_change("DELETE FROM t WHERE k = 2").await?;
+
+        // A restore copies the files too, with the rows that are deleted in them.
+        let restore = format!("RESTORE TABLE t FROM SNAPSHOT '{first}' AS u");
+        pair.publisher.update(&restore).await?;
+        ensure!(rows(&pair.publisher, "SELECT * FROM u").await? == oldest);
+        let bytes = |table: &str| format!("SELECT CAST(bytes AS BIGINT) FROM system.{table}");
+        let restored = number(&pair.publisher, &bytes("tables WHERE table_name = 'u'")).await?;
+        ensure!(restored == number(&pair.publisher, &bytes(&format!("snapshots WHERE snapshot_id = '{first}'"))).await?);
+        pair.publisher.update("INSERT INTO u VALUES (1, 'upsert', 0)").await?;
+        ensure!(number(&pair.publisher, "SELECT count(*) FROM u").await? == i64::try_from(oldest.len())?);
 
         // Half of the partitions are now served by their followers.
         pair.reading.kill_executor(0)?;
@@ -212,6 +222,9 @@ fn a_mirror_follows_changes_of_layout_and_columns() {
 
         pair.change("ALTER TABLE t RENAME COLUMN s TO text").await?;
         pair.change("UPDATE t SET text = 'renamed' WHERE k = 1").await?;
+        let restore = format!("RESTORE TABLE t FROM SNAPSHOT '{}' AS u", pair.newest_snapshot().await?);
+        pair.publisher.update(&restore).await?;
+        ensure!(rows(&pair.publisher, "SELECT * FROM u").await? == rows(&pair.mirror, "SELECT * FROM t").await?);
         pair.stop().await
     });
 }

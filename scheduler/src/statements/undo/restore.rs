@@ -28,7 +28,10 @@ use arrow::datatypes::SchemaRef;
 use futures::FutureExt;
 use uuid::Uuid;
 
-use super::columns::{Drops, changes_between, changes_since, fitted};
+use super::{
+    columns::{Drops, changes_between, changes_since, fitted},
+    copied_snapshot::CopiedSnapshot,
+};
 use crate::{
     context::StatementContext,
     statements::statement::Statement,
@@ -134,17 +137,30 @@ async fn as_new(
         let attempt = engine.attempt(&state, PlanOptions::default())?;
         caller.await_store(time_travel::open(attempt.session(), name, moment).boxed()).await?
     };
-    let Begun::Load(load) = engine.begin_table(definition(&state, &past, to, engine.is_admin())?).await? else {
+    let mut new = definition(&state, &past, to, engine.is_admin())?;
+    let copied = caller.await_store(CopiedSnapshot::find(&state, name, &past, &new).boxed()).await?;
+    if let Some(snapshot) = &copied {
+        new = snapshot.lay_out(new)?;
+    }
+    let Begun::Load(load) = engine.begin_table(new).await? else {
         return Err(Error::internal("a table that was to be created was kept"));
     };
     let id = load.id();
-    let filled = engine.attempts(|state, attempt| async move {
+    let rewritten = engine.attempts(|state, attempt| async move {
         let table = state.tables.get(&id).ok_or_else(|| given_up(id))?;
         let past = caller.await_store(time_travel::open(attempt.session(), name, moment).boxed()).await?;
         let plan = fitted(attempt.session(), past.rows, table, &[], Drops::Refuse).boxed().await?;
         engine.writer().write(&attempt, &state, table, plan, WriteKind::Fill, caller).await
     });
-    load.run(Box::pin(filled)).await
+    let filled = async {
+        if let Some(snapshot) = &copied
+            && let Some(rows) = snapshot.fill(engine, id, caller).boxed().await?
+        {
+            return Ok(rows);
+        }
+        rewritten.await
+    };
+    load.run(filled.boxed()).await
 }
 
 /// A table for the former rows. Options and constraints that name columns come along if the columns are unchanged.
