@@ -20,7 +20,10 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, NewPartition, NewTable, Partition, Protection, StagedPart, Table, relayout::RelayoutChange},
+    state::{
+        ClusterState, Command, NewPartition, NewTable, Partition, Protection, StagedPart, Table,
+        relayout::RelayoutChange,
+    },
 };
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, future::try_join_all};

@@ -174,7 +174,9 @@ fn a_replicated_mirror_of_a_keyed_table_reads_only_what_changed() {
         ensure!(rows(&pair.publisher, "SELECT * FROM u").await? == oldest);
         let bytes = |table: &str| format!("SELECT CAST(bytes AS BIGINT) FROM system.{table}");
         let restored = number(&pair.publisher, &bytes("tables WHERE table_name = 'u'")).await?;
-        ensure!(restored == number(&pair.publisher, &bytes(&format!("snapshots WHERE snapshot_id = '{first}'"))).await?);
+        ensure!(
+            restored == number(&pair.publisher, &bytes(&format!("snapshots WHERE snapshot_id = '{first}'"))).await?
+        );
         pair.publisher.update("INSERT INTO u VALUES (1, 'upsert', 0)").await?;
         ensure!(number(&pair.publisher, "SELECT count(*) FROM u").await? == i64::try_from(oldest.len())?);
 
