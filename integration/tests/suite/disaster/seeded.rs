@@ -10,16 +10,17 @@ use std::{
 use ancho_integration::{
     Client,
     client::{single_integer, sorted_rows},
-    run, turns,
+    run, turns, wait_until,
 };
 use anyhow::{Context, Result, ensure};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::{
-    cluster_of,
+    PATIENCE, cluster_of,
     lagging::{kill_all, protection, set_store, wait_for_journals},
 };
+use crate::snapshots::disk_cache::long_text;
 
 const STEPS: usize = 40;
 const TABLES: usize = 7;
@@ -45,6 +46,8 @@ struct History {
     random: StdRng,
     client: Client,
     has_store: bool,
+    /// Tables begin with files that are large enough to be evicted.
+    evicts: bool,
     tables: BTreeMap<String, Model>,
 }
 
@@ -64,10 +67,16 @@ impl History {
         let key = self.pick(&["", "PRIMARY KEY"]);
         let partitions = self.pick(&["", "PARTITION BY (bucket(3, k))"]);
         self.execute(format!(
-            "CREATE OR REPLACE TABLE {name} (k BIGINT {key}, v BIGINT) WITH ({options}) {partitions}"
+            "CREATE OR REPLACE TABLE {name} (k BIGINT {key}, v BIGINT, s VARCHAR) WITH ({options}) {partitions}"
         ))
         .await?;
         let mut model = Model { opted_out: options.contains("'local'"), ..Model::default() };
+        if self.evicts {
+            let keys = 1_000_000..1_000_000 + if partitions.is_empty() { 5000 } else { 15_000 };
+            let rows = format!("SELECT value, 0, {} FROM range({}, {})", long_text(), keys.start, keys.end);
+            self.execute(format!("INSERT INTO {name} {rows}")).await?;
+            model.rows.extend(keys.map(|k| (k, 0)));
+        }
         self.insert(name, &mut model, step).await?;
         Ok(model)
     }
@@ -144,15 +153,16 @@ async fn rows(client: &Client, columns: &str, table: &str) -> Result<Vec<Vec<Str
     sorted_rows(&client.query(&format!("SELECT {columns} FROM {table}")).await?)
 }
 
-async fn drill(seed: u64) -> Result<()> {
+async fn drill(seed: u64, evicts: bool) -> Result<()> {
     let _turn = turns::shared().await?;
     let (dir, mut random) = (tempfile::tempdir()?, StdRng::seed_from_u64(seed));
     let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
     let flags = format!("--default-replicas {}", random.random_range(1..=2));
     let store_at = random.random_range(0..STEPS / 2);
     println!("seed {seed}, {flags}, the store is set at step {store_at}");
-    let mut cluster = cluster_of(1, 2).scheduler_flags(&flags).start().await?;
-    let mut history = History { random, client: cluster.client(0)?, has_store: false, tables: BTreeMap::new() };
+    let nodes = || cluster_of(1, 2).executor_flags(if evicts { "--disk-cache 1MiB" } else { "" });
+    let mut cluster = nodes().scheduler_flags(&flags).start().await?;
+    let mut history = History { random, client: cluster.client(0)?, has_store: false, evicts, tables: BTreeMap::new() };
     for step in 0..STEPS {
         if step == store_at {
             set_store(&history.client, &original).await?;
@@ -167,11 +177,15 @@ async fn drill(seed: u64) -> Result<()> {
         whole.insert(name, rows(&history.client, "*", name).await?);
     }
     let status = wait_for_journals(&history.client).await?;
+    if evicts {
+        let is_evicted = || async { Ok((cluster.metric("ancho_store_only_bytes").await? > 0.0).then_some(())) };
+        wait_until("eviction", PATIENCE, is_evicted).await?;
+    }
     kill_all(&mut cluster, 2)?;
     ensure!(Command::new("cp").arg("-R").arg(&original).arg(&copy).status()?.success());
     let before = contents(&original)?;
 
-    let restored = cluster_of(1, 2).start().await?;
+    let restored = nodes().start().await?;
     let client = restored.client(0)?;
     let request = json!({"from": format!("file://{}", copy.display())}).to_string();
     let report: Value = serde_json::from_slice(&client.action("ancho.restore_cluster", request).await?)?;
@@ -211,7 +225,7 @@ async fn drill(seed: u64) -> Result<()> {
 
 #[test]
 fn each_table_comes_back_from_a_copy_of_the_store_as_the_status_promised() {
-    run(async { drill(std::env::var("ANCHO_RESTORE_SEED").map_or(Ok(1), |seed| seed.parse::<u64>())?).await });
+    run(async { drill(std::env::var("ANCHO_RESTORE_SEED").map_or(Ok(1), |seed| seed.parse::<u64>())?, false).await });
 }
 
 mod full {
@@ -219,9 +233,14 @@ mod full {
     fn so_it_does_with_other_seeds() {
         super::run(async {
             for seed in 2..7 {
-                super::drill(seed).await?;
+                super::drill(seed, false).await?;
             }
             Ok(())
         });
+    }
+
+    #[test]
+    fn so_it_does_with_evicted_files() {
+        super::run(super::drill(1, true));
     }
 }

@@ -31,12 +31,16 @@ fn in_folder(store: &Path) -> String {
     format!("file://{}", store.display())
 }
 
+/// An expression of `value` that is stored in about 256 bytes.
+pub(crate) fn long_text() -> String {
+    Vec::from_iter((0..16).map(|part| format!("md5(CAST(value * 16 + {part} AS VARCHAR))"))).join(" || ")
+}
+
 /// Makes a table with one large file in each partition. Answers its [`contents`].
 async fn load(client: &Client, table: &str, partitions: i64, options: &str) -> anyhow::Result<String> {
     let columns = "(k BIGINT PRIMARY KEY, s VARCHAR)";
     client.update(&format!("CREATE TABLE {table} {columns}{options} PARTITION BY (bucket({partitions}, k))")).await?;
-    let text = Vec::from_iter((0..16).map(|part| format!("md5(CAST(value * 16 + {part} AS VARCHAR))"))).join(" || ");
-    let rows = format!("SELECT value, {text} FROM generate_series(1, {}) AS g(value)", partitions * ROWS);
+    let rows = format!("SELECT value, {} FROM generate_series(1, {}) AS g(value)", long_text(), partitions * ROWS);
     client.update(&format!("INSERT INTO {table} {rows}")).await?;
     contents(client, table).await
 }
@@ -185,6 +189,9 @@ fn files_without_metadata_get_it_without_a_new_upload() {
 }
 
 mod full {
+    mod histories;
+    mod released;
+
     use super::*;
 
     #[test]

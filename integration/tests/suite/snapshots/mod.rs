@@ -7,7 +7,7 @@ mod damaged;
 mod datasets;
 mod dialects;
 mod differences;
-mod disk_cache;
+pub(crate) mod disk_cache;
 mod faults;
 mod full;
 mod intervals;
