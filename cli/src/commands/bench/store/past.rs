@@ -1,7 +1,11 @@
 //! Reads of what only the store has: another cluster's snapshots, a former version and a dropped table.
 use std::{fs, time::Instant};
 
-use ancho_benchmarks::{clients::expect_integers, findings::Findings};
+use ancho_benchmarks::{
+    clients::expect_integers,
+    findings::Findings,
+    s3::{Server, proxy::StoreProxy},
+};
 use ancho_common::clock::now_ms;
 use anyhow::ensure;
 use serde_json::json;
@@ -18,7 +22,9 @@ pub(super) async fn mirror(setup: &Setup<'_>, findings: &mut Findings) -> anyhow
         publisher.create("orders", rows).await?;
         publisher.settle().await?;
         publisher.sql.update("CREATE SNAPSHOT OF orders").await?;
-        let mut params = setup.params();
+        // Its own, or the publisher's reads would count too.
+        let proxy = StoreProxy::behind(setup.link, setup.server.address()).await?;
+        let mut params: serde_json::Value = Server::params_at(proxy.endpoint()).into_iter().collect();
         params["file_format"] = "snapshot".into();
         let dataset = json!({
             "name": "orders",
@@ -31,10 +37,10 @@ pub(super) async fn mirror(setup: &Setup<'_>, findings: &mut Findings) -> anyhow
             shows(mirror, rows).await?;
             publisher.sql.update(&format!("INSERT INTO orders VALUES ({rows}, {}, 'new')", 2 * rows)).await?;
             // The mirror may see the snapshot before the statement returns.
-            let before = setup.proxy.traffic();
+            let before = proxy.traffic();
             publisher.sql.update("CREATE SNAPSHOT OF orders").await?;
             shows(mirror, rows + 1).await?;
-            Ok(setup.proxy.traffic() - before)
+            Ok(proxy.traffic() - before)
         };
         let traffic = setup.with_cluster(Store::Without, mirroring).await?;
         at_most(findings, "a mirror after one new row: read", "KB", traffic.downloaded as f64 / 1e3, 100.0);
