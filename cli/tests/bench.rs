@@ -164,7 +164,7 @@ mod store {
         #[test]
         fn one_key_of_a_former_version_is_read_by_ranges() {
             let ([read, _], text) = ratios("undo --rows 1100000", ["one key AS OF", "UNDROP"]);
-            assert!(read <= 0.25, "{text}");
+            assert!(read <= 0.05, "{text}");
         }
     }
 }

@@ -147,6 +147,36 @@ fn the_history_of_an_asynchronous_journal_survives_the_cluster_and_can_be_purged
 }
 
 #[test]
+fn filters_find_their_rows_in_the_stored_partitions() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (mut cluster, client) = with_store(1).await?;
+        let setup = "CREATE TABLE t (k INT, d INT) PARTITION BY (d, bucket(3, k));
+            INSERT INTO t SELECT value, nullif(value % 3, 0) FROM generate_series(1, 30); DELETE FROM t WHERE d = 1;
+            CREATE TABLE altered (d INT, k INT) PARTITION BY (bucket(4, k)); INSERT INTO altered VALUES (2, 1), (4, 3);
+            ALTER TABLE altered DROP COLUMN d; INSERT INTO altered VALUES (5)";
+        script(&client, setup).await?;
+        let at = now(&client).await?;
+        script(&client, "DROP TABLE t; DROP TABLE altered").await?;
+        cluster.stop_executor(0).await;
+        cluster.add_executor().await?;
+        script(&client, "UNDROP TABLE t; UNDROP TABLE altered").await?;
+        for (from, expected) in [
+            ("t FOR VERSION AS OF 1 WHERE k = 7", "1"),
+            ("t FOR VERSION AS OF 1 WHERE k IN (1, 2, 3) AND d < 2", "1"),
+            ("t FOR VERSION AS OF 1 WHERE d IS NULL", "10"),
+            ("t FOR VERSION AS OF 1 WHERE d = 9", "0"),
+            (&format!("t FOR TIMESTAMP AS OF '{at}' WHERE k = 7 OR d = 2"), "10"),
+            ("altered FOR VERSION AS OF 1 WHERE k = 1", "1"),
+            ("altered FOR VERSION AS OF 1 WHERE k = 3 AND d = 4", "1"),
+        ] {
+            assert_eq!(text(&client, &format!("SELECT count(*) FROM {from}")).await?, expected, "{from}");
+        }
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn a_recent_version_that_its_owner_has_lost_is_read_from_the_store() {
     run(async {
         let _turn = turns::shared().await?;

@@ -1,10 +1,14 @@
 //! A snapshot in an object store as a table that can be scanned.
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::plan::{
-    snapshot_scan::{Journals, SnapshotScanExec, SnapshotSource},
-    stable_scan::{StableScanExec, filter},
+use ancho_common::{
+    partition::Partitioner,
+    plan::{
+        snapshot_scan::{Journals, SnapshotScanExec, SnapshotSource},
+        stable_scan::{StableScanExec, filter},
+    },
 };
+use ancho_control::state::Table;
 use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
 use datafusion::{
@@ -15,6 +19,7 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
+use super::table::matching_partitions;
 use crate::{distribute::topology::Topology, scans::reads};
 
 /// All rows of one snapshot.
@@ -22,6 +27,8 @@ use crate::{distribute::topology::Topology, scans::reads};
 pub struct PublishedTable {
     source: Arc<SnapshotSource>,
     journals: Journals,
+    /// The table whose partitions the parts are, if it has the same columns.
+    layout: Option<Arc<Table>>,
 }
 
 /// Whether a scan reads one.
@@ -40,7 +47,25 @@ impl PublishedTable {
     #[doc(hidden)]
     #[must_use]
     pub fn of_journals(source: SnapshotSource, journals: Journals) -> Self {
-        Self { source: Arc::new(source), journals }
+        Self { source: Arc::new(source), journals, layout: None }
+    }
+
+    /// Lets filters leave out parts by their keys in `table`, which must have these columns.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn partitioned_as(self, table: Option<Arc<Table>>) -> Self {
+        Self { layout: table, ..self }
+    }
+
+    fn matching(&self, filters: &[Expr]) -> Result<Arc<SnapshotSource>> {
+        let Some(table) = self.layout.as_ref().filter(|_| !filters.is_empty()) else {
+            return Ok(Arc::clone(&self.source));
+        };
+        let partitioner = Partitioner::try_new(Arc::clone(&table.schema.0), &table.partition_spec)?;
+        let kept: BTreeSet<_> = matching_partitions(table, &partitioner, filters)?.iter().map(|p| p.id).collect();
+        let mut source = SnapshotSource::clone(&self.source);
+        source.parts.retain(|part| kept.contains(&part.partition));
+        Ok(Arc::new(source))
     }
 
     /// One of its partitions alone.
@@ -78,7 +103,7 @@ impl PublishedTable {
                 return Ok(Arc::new(StableScanExec::of_snapshot(&self.source, projection, &others, streams)?));
             }
         }
-        let scan = SnapshotScanExec::try_new(Arc::clone(&self.source), projection.cloned(), streams)?;
+        let scan = SnapshotScanExec::try_new(self.matching(filters)?, projection.cloned(), streams)?;
         let filters = filters.iter().filter_map(|wanted| filter::encode(wanted, &self.source.schema)).collect();
         Ok(Arc::new(scan.with_journals(Arc::clone(&self.journals)).with_filters(filters)))
     }

@@ -159,7 +159,7 @@ impl AnchoTable {
 }
 
 /// The partitions that may hold rows for `filters`, by id. Of a large table, those that the filters name are looked up.
-fn matching_partitions<'a>(
+pub(super) fn matching_partitions<'a>(
     table: &'a Table,
     partitioner: &Partitioner,
     filters: &[Expr],

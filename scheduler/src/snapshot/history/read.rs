@@ -30,6 +30,8 @@ pub(in crate::snapshot) struct Found {
     pub(in crate::snapshot) is_exact: bool,
     pub(super) parts: Vec<Part>,
     schema: SchemaRef,
+    /// The table that has the parts, unless its columns have changed since.
+    layout: Option<Arc<Table>>,
 }
 
 #[derive(Debug)]
@@ -50,7 +52,7 @@ impl Found {
         }
         let (table, schema) = (table.name.to_string(), Arc::clone(&self.schema));
         let source = SnapshotSource { table, location: String::new(), folder: String::new(), schema, parts };
-        PublishedTable::of_journals(source, Arc::new(journals))
+        PublishedTable::of_journals(source, Arc::new(journals)).partitioned_as(self.layout.clone())
     }
 }
 
@@ -88,7 +90,11 @@ pub(in crate::snapshot) async fn table_at(
     }
     let is_exact =
         matches!(point, Point::Version(_)) || stamp.version == table.version || until.version == stamp.version + 1;
-    Ok(Found { stamp, is_exact, parts, schema: table.schema_at(stamp.version)? })
+    let schema = table.schema_at(stamp.version)?;
+    let is_unaltered = table.alterations.iter().all(|alteration| alteration.version <= stamp.version);
+    let layout =
+        state.stored_table(table.id).filter(|stored| is_unaltered && stored.schema_version == table.schema_version);
+    Ok(Found { stamp, is_exact, parts, schema, layout: layout.cloned() })
 }
 
 /// The commits between which all parts were current.
