@@ -23,6 +23,8 @@ mod full {
             expect(&cluster.client(0)?, INSERT, &["11"]).await?;
             back_up(&mut cluster).await?;
             cluster.client(0)?.update("INSERT INTO t (a) SELECT 0 FROM generate_series(1, 5)").await?;
+            // The executor may have been without a session, and then has not learnt of the commit.
+            expect(&cluster.client(0)?, "SELECT count(DISTINCT n) FROM t", &["6"]).await?;
             lose_schedulers(&mut cluster, true).await?;
             let client = cluster.client(0)?;
             wait_for_advice(&client).await?;
