@@ -103,10 +103,10 @@ impl Pair {
         Ok(read)
     }
 
-    /// One new row costs the head, two sets, one manifest and one file.
+    /// One new row costs the head, two sets, one manifest and one file; twice if the leader looks at the same time.
     async fn insert_one(&self, key: i64) -> anyhow::Result<()> {
         let read = self.change(&format!("INSERT INTO t (k) VALUES ({key})")).await?;
-        ensure!(read.downloaded < METADATA && read.reads <= 8 && read.lists == 0, "key {key}: {read:?}");
+        ensure!(read.downloaded < METADATA && read.reads <= 16 && read.lists == 0, "key {key}: {read:?}");
         Ok(())
     }
 
