@@ -159,13 +159,18 @@ mod full {
         });
     }
 
-    /// Waits until a range of keys is in under four zones. Unsorted, the scattered rows alone have it in three.
-    async fn wait_in_key_order(client: &Client) -> Result<()> {
+    /// The zones that a scan of a range of keys reads.
+    async fn zones_of_range(client: &Client) -> Result<u64> {
         let range = "SELECT max(g) FROM t WHERE k BETWEEN 28000 AND 30000";
+        let total = scan_metric(client, range, "zones_total").await?;
+        Ok(total.saturating_sub(scan_metric(client, range, "zones_pruned").await?))
+    }
+
+    /// Unsorted, the scattered rows add three zones to those of the load, which depend on how its streams took turns.
+    async fn wait_in_key_order(client: &Client, loaded: u64) -> Result<()> {
         wait_until("the new file is sorted", PATIENCE, || async {
-            let total = scan_metric(client, range, "zones_total").await?;
-            let pruned = scan_metric(client, range, "zones_pruned").await?;
-            ensure!(pruned > 0 && total < pruned + 4, "{pruned} of {total} zones are skipped");
+            let zones = zones_of_range(client).await?;
+            ensure!((1..loaded + 3).contains(&zones), "{zones} zones are read, and {loaded} after the load");
             Ok(Some(()))
         })
         .await
@@ -189,7 +194,7 @@ mod full {
             // The aggregate now has states, which the sort must not leave stale.
             wide.check_all(&client).await?;
 
-            let rewritten = cluster.metric(REWRITTEN).await?;
+            let (rewritten, loaded) = (cluster.metric(REWRITTEN).await?, zones_of_range(&client).await?);
             wide.apply(&client, Change::Scatter).await?;
             let (scattered, at) = (wide.clone(), version(&client).await?);
             wide.change_by_key(&cluster, &client).await?;
@@ -197,7 +202,7 @@ mod full {
                 Ok((cluster.metric(REWRITTEN).await? >= rewritten + 20_000.0).then_some(()))
             })
             .await?;
-            wait_in_key_order(&client).await?;
+            wait_in_key_order(&client, loaded).await?;
             wide.check_all(&client).await?;
             scattered.check(&client, &as_of(at)).await.context("time travel")?;
 
@@ -207,7 +212,7 @@ mod full {
             let lost = primary_number(&cluster, &client, 3).await?;
             lose(&mut cluster, lost)?;
             wide.check_all(&client).await.context("after the failover")?;
-            wait_in_key_order(&client).await?;
+            wait_in_key_order(&client, loaded).await?;
             sorted.check(&client, &format!("t FOR SNAPSHOT AS OF '{id}'")).await?;
             cluster.stop().await
         });
