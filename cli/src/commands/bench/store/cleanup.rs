@@ -28,10 +28,10 @@ pub(super) async fn measure(setup: &Setup<'_>, findings: &mut Findings) -> anyho
     // A first clean-up loads the code, which a leader has in memory.
     fill(&direct, &state, PARTITIONS).await?;
     clean_journals(&linked, &state, Duration::ZERO).await?;
-    // From before the uploads, or the clean-up could use unseen what they have freed.
+    // The lower of both counts: the uploads may leave memory for the clean-up to reuse, or outlast a purge.
     let before = peak_memory::reset(process::id())?;
     fill(&direct, &state, objects).await?;
-    peak_memory::reset(process::id())?;
+    let before = before.min(peak_memory::reset(process::id())?);
 
     let (traffic, begun) = (setup.proxy.traffic(), Instant::now());
     let removed = clean_journals(&linked, &state, Duration::ZERO).await?;

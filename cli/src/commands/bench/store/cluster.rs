@@ -13,6 +13,7 @@ use crate::{
         apply,
         bench::{
             Cluster,
+            conditions::program,
             counters::{counter, executor_urls},
             nodes,
             settle::{PATIENCE, settle, wait},
@@ -43,6 +44,8 @@ pub(super) struct Running {
 pub(super) enum Store {
     With,
     Without,
+    /// It has one, and runs the binary of `--baseline`.
+    OfBaseline,
 }
 
 impl Setup<'_> {
@@ -64,9 +67,11 @@ impl Setup<'_> {
     ) -> anyhow::Result<T> {
         let flags: Vec<String> = flags.iter().copied().chain(["--metrics-port=0"]).map(str::to_owned).collect();
         let name = format!("cluster-{}", Uuid::new_v4().simple());
+        let baseline = self.args.baseline.as_deref().filter(|_| store == Store::OfBaseline);
+        let baseline = baseline.map(|binary| program(Some(binary))).transpose()?;
         let options = UpOptions {
             data_dir: self.dir.join(&name),
-            program: Some(self.program.clone()),
+            program: Some(baseline.unwrap_or_else(|| self.program.clone())),
             ..Cluster { dir: self.dir, executors: 2, streams: None, keep: false }.options()
         };
         let measure = async |url: String, _| {
@@ -78,7 +83,7 @@ impl Setup<'_> {
                 location: format!("s3://{}/{name}", Server::BUCKET),
                 executor_flags: flags.clone(),
             };
-            if store == Store::With {
+            if store != Store::Without {
                 let state = json!({ "location": cluster.location, "params": self.params() });
                 cluster.apply(&json!({ "runtime": { "state": state } })).await?;
             }

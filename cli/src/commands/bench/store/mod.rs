@@ -78,6 +78,9 @@ pub(crate) struct Args {
     /// The binary of the clusters' nodes; by default this one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
+    /// An earlier release, with a store, to compare TPC-H and imports with; by default this one without a store
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
     #[command(flatten)]
     output: OutputArgs,
 }

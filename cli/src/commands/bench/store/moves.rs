@@ -51,7 +51,9 @@ pub(super) async fn growth(setup: &Setup<'_>, findings: &mut Findings) -> anyhow
         let (calm, ()) = beside(&url, 1, &query, pause()).await?;
         let growing = async {
             let begun = Instant::now();
-            cluster.grow_to(4, |executor| executor.bytes).await.map(|()| begun.elapsed().as_secs_f64())
+            cluster.grow_to(4, |executor| executor.bytes).await?;
+            let seconds = begun.elapsed().as_secs_f64();
+            pause().await.map(|()| seconds)
         };
         let (times, seconds) = beside(&url, 1, &query, growing).await?;
         at_most(findings, &format!("two join two, {size:.0} MB: their share"), "s", seconds, 6.0);

@@ -1,4 +1,4 @@
-//! TPC-H in tables with journals: beside a cluster without a store, while an executor joins, and after the loss of a disk.
+//! TPC-H in tables with journals: beside another cluster, while an executor joins, and after the loss of a disk.
 use std::{future::ready, time::Instant};
 
 use ancho_benchmarks::{
@@ -36,15 +36,15 @@ pub(super) async fn measure(setup: &Setup<'_>, findings: &mut Findings) -> anyho
     let (data, load) = data_and_answers(setup).await?;
     let measure = async |cluster: &mut Running| {
         let compare =
-            async |without: &mut Running| all_local(setup, [&mut *cluster, without], &data, &load, findings).await;
-        setup.with_cluster(Store::Without, compare).await?;
+            async |other: &mut Running| all_local(setup, [&mut *cluster, other], &data, &load, findings).await;
+        setup.with_cluster(if setup.args.baseline.is_some() { Store::OfBaseline } else { Store::Without }, compare).await?;
         lose_disk(setup, cluster, &load, findings).await?;
         join(setup, cluster, &load, findings).await
     };
     setup.with_cluster(Store::With, measure).await
 }
 
-/// The cluster with a store and the one without take turns.
+/// The two clusters take turns.
 async fn all_local(
     setup: &Setup<'_>,
     mut sides: [&mut Running; 2],
@@ -52,9 +52,9 @@ async fn all_local(
     load: &Load,
     findings: &mut Findings,
 ) -> anyhow::Result<()> {
-    let mut report = |name, [with, without]: [f64; 2], aim| {
-        findings.cost(name, "s", with, ("without a store", without), Some(aim));
-    };
+    let has_baseline = setup.args.baseline.is_some();
+    let label = if has_baseline { "the baseline" } else { "without a store" };
+    let mut report = |name, [own, other]: [f64; 2], aim| findings.cost(name, "s", own, (label, other), aim);
     let mut imports = [0.0; 2];
     for table in Table::ALL {
         for (cluster, seconds) in sides.iter_mut().zip(&mut imports) {
@@ -64,7 +64,8 @@ async fn all_local(
             *seconds += begun.elapsed().as_secs_f64();
         }
     }
-    report("imports", imports, 1.05);
+    // A commit waits for its upload, so only another cluster with a store sets the target.
+    report("imports", imports, has_baseline.then_some(1.05));
     for cluster in &mut sides {
         cluster.settle().await?;
     }
@@ -72,9 +73,9 @@ async fn all_local(
     for _ in 0..WARM_ROUNDS {
         later.push(round(&mut sides, load).await?);
     }
-    report("TPC-H, first runs", first, 1.03);
+    report("TPC-H, first runs", first, Some(1.03));
     let median = |side: usize| percentile(&later.iter().map(|seconds| seconds[side]).collect::<Vec<_>>(), 50);
-    report("TPC-H", [median(0), median(1)], 1.03);
+    report("TPC-H", [median(0), median(1)], Some(1.03));
     Ok(())
 }
 
