@@ -284,7 +284,7 @@ fn routes(
     Arc::clone(running.host.cluster()).serve_leader(&calls);
     running.host.serve_holds(&calls);
     running.host.serve_journals(&calls);
-    running.host.serve_disk_cache(&calls);
+    running.host.serve_disk_cache(&calls, compute.clone());
     running.ingest.serve_differences(&calls);
     running.host.serve_row_changes(&calls, compute.clone());
     running.host.serve_reorders(&calls, compute.clone());

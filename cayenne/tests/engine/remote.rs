@@ -209,6 +209,30 @@ async fn a_copy_serves_at_once_and_fetches_each_block_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_preloads_the_columns_that_its_owner_has_in_memory() {
+    let (dir, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let cached = || PartitionOptions { cache: ReadCache::new(1 << 20).with_segments(16 << 20), ..uncached() };
+    let (owner, store) = stored(dir.path(), 2, cached()).await;
+    count(&owner, &[0]).await.unwrap();
+    let columns = owner.cached_columns().unwrap();
+    assert_eq!(columns.iter().map(|(_, columns)| columns.as_slice()).collect::<Vec<_>>(), [[0], [0]]);
+
+    let (options, staged, placed) = (cached(), to.path().join("staged"), to.path().join("placed"));
+    let copy = copy(&owner, &staged, store.cache(u64::MAX), options.clone()).await.unwrap();
+    copy.preload(&columns).await.unwrap();
+    assert_eq!(store.read_bytes.load(SeqCst), 0, "remote files are left alone");
+    copy.warm(&copy.evictable_files(), &|_| ()).await.unwrap();
+    copy.preload(&columns).await.unwrap();
+    copy.close();
+    std::fs::rename(&staged, &placed).unwrap();
+    let (copy, before) = (reopen(&placed, options.clone()).await, options.cache.segment_stats().await);
+    assert!(before.bytes < 1 << 20, "{before:?}");
+    assert_eq!(count(&copy, &[0]).await.unwrap(), 2 * ROWS);
+    let after = options.cache.segment_stats().await;
+    assert_eq!((after.misses - before.misses, after.hits - before.hits), (0, 2));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_stay_unique_while_files_come_and_go() {
     let (dir, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let (owner, store) = stored(dir.path(), 2, uncached()).await;

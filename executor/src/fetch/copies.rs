@@ -3,11 +3,12 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use ancho_common::{
+    compute::{Compute, refresh},
     error::{Error, Result},
     ids::{PartitionId, WriteId},
     plan::channels::Channels,
@@ -23,6 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
 use super::{
+    Hot,
     peer::{MAX_RANGE, Peer, Throttle},
     shelf::{Shelf, WholeCopy, is_whole},
 };
@@ -109,6 +111,7 @@ struct Inner {
     channels: Channels,
     throttle: Arc<Throttle>,
     disk_cache: Arc<DiskCache>,
+    compute: OnceLock<Compute>,
     bulk: Semaphore,
     catching_up: Semaphore,
     memory: InstallLimit,
@@ -153,6 +156,7 @@ impl Copies {
             channels: Channels::default(),
             throttle,
             disk_cache,
+            compute: OnceLock::new(),
             bulk: Semaphore::new(AT_ONCE),
             catching_up: Semaphore::new(CATCHING_UP),
             memory: InstallLimit::bytes(IN_MEMORY),
@@ -160,6 +164,11 @@ impl Copies {
             changes: watch::Sender::new(0),
         };
         Self { inner: Arc::new(inner) }
+    }
+
+    /// Has copies warmed on the pools of this runtime.
+    pub(crate) fn warm_on(&self, compute: Compute) {
+        self.inner.compute.get_or_init(|| compute);
     }
 
     /// Copies these partitions from now on, and no others. What there is of others goes, but for those in `keep`.
@@ -374,20 +383,24 @@ impl Inner {
         self.changes.send_modify(|n| *n += 1);
     }
 
-    /// Fills the files that the source has read lately, or all if it does not say, unless the copy is or becomes urgent.
+    /// Warms a copy at a lower priority than queries have, unless it is or becomes urgent.
     async fn warm(
         &self,
         copy: &Partition,
         mut order: watch::Receiver<CopyOrder>,
-        progress: &InstallProgress,
-    ) -> cayenne::Result<()> {
+        progress: &Arc<InstallProgress>,
+    ) -> Result<()> {
         if copy.remote_bytes() == 0 {
             return Ok(());
         }
         let (url, id) = (order.borrow().copy.url.clone(), PartitionId(copy.identity().partition_id));
         let warm = async {
-            let hot = Peer::hot_files(&self.channels, &url, id).await.unwrap_or_else(|_| copy.evictable_files());
-            copy.warm(&hot, &|bytes| progress.add(bytes)).await
+            let hot = Peer::hot_files(&self.channels, &url, id).await.unwrap_or_else(|_| Hot::unknown(copy));
+            let warming = refresh::run(Box::pin(hot.warm(copy.clone(), Arc::clone(progress))));
+            match self.compute.get() {
+                Some(compute) => compute.run(warming).await,
+                None => warming.await,
+            }
         };
         let urgent = async { drop(order.wait_for(|order| order.is_urgent).await) };
         let warmed = tokio::select! {
@@ -445,7 +458,7 @@ impl Inner {
                     .await
                     .unwrap_or_else(|e| Err(e.into()))
                     .map_err(|e| Error::internal(format!("removing a copy: {e}")))?;
-                return Err(from_storage(&format!("warming partition id {id}"), error));
+                return Err(error);
             }
         }
         state.lock().rounds += 1;

@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, transport::Channel};
 
+use super::Hot;
 use super::copies::CopyWanted;
 use crate::{metric, storage::from_storage};
 
@@ -99,7 +100,7 @@ impl Peer {
     }
 
     /// Asks an owner which files it has read lately.
-    pub(super) async fn hot_files(channels: &Channels, url: &str, partition: PartitionId) -> Result<Vec<uuid::Uuid>> {
+    pub(super) async fn hot_files(channels: &Channels, url: &str, partition: PartitionId) -> Result<Hot> {
         decode(&node_calls::call(channels.get(url)?, HOT_FILES_CALL, encode(&partition)?, PATIENCE).await?)
     }
 

@@ -17,7 +17,7 @@ use super::Mode;
 use super::bytes::{FileBytes, length, slack};
 use super::condition::Summary;
 use super::decode::{decode, is_flat};
-use super::exec::BlockScan;
+use super::exec::{BlockScan, BlockScanExec};
 use super::layout::{ColumnLayout, FileLayout, Leaf, Source, Values};
 use super::zone_map::ZoneMap;
 use crate::cache::ReadCache;
@@ -28,6 +28,7 @@ use crate::file::sizes::detached;
 use crate::format::session::read_session;
 use crate::partition::verify::verify_file;
 use crate::scan::reader::PinnedFile;
+use crate::scan::{Predicates, ScanRequest, pruned_files};
 use crate::schema::TableSchema;
 use crate::schema::adapt::adapt;
 use crate::schema::table_schema::relabel;
@@ -113,6 +114,15 @@ impl BlockFile {
         let bytes = FileBytes::new(Arc::clone(&scan), pinned.clone());
         let columns = vec![Column::default(); scan.table.columns()];
         Ok(Self { pinned, scan, modified, bytes, layout: None, columns, held_bytes: 0, used_bytes: 0 })
+    }
+
+    /// For reading these columns outside a query.
+    pub(super) async fn alone(pinned: PinnedFile, columns: &[usize]) -> crate::error::Result<Self> {
+        let (table, predicates) = (&pinned.pin.view().schema, Predicates::split(&[]));
+        let (files, pruning) = pruned_files(table, vec![pinned.clone()], None, 1, &predicates)?;
+        let request = ScanRequest::default();
+        let plan = BlockScanExec::try_new(Mode::Encoded, table, files, pruning, columns.to_vec(), predicates, request)?;
+        Ok(Self::new(plan.scan, pinned).await?)
     }
 
     pub(super) fn rows(&self) -> u64 {
@@ -501,11 +511,23 @@ pub(super) fn cached_column(
     file: &PinnedFile,
     column: usize,
 ) -> Option<Arc<ColumnLayout>> {
+    cached_layout(file)?.columns.lock().get(&column_hash(mode, table, column)).cloned()
+}
+
+fn cached_layout(file: &PinnedFile) -> Option<Arc<FileLayout>> {
     let found = file.pin.inner().options.cache.footers().get(Key::Layout(file.entry.file.id))?;
     let Piece::Layout(cached, _) = found else { return None };
-    let (layout, hash) = (cached.downcast::<FileLayout>().ok()?, column_hash(mode, table, column));
-    let columns = layout.columns.lock();
-    columns.get(&hash).cloned()
+    cached.downcast().ok()
+}
+
+/// Whether the cache has more than half of a column's chunks.
+pub(super) fn is_mostly_cached(table: &TableSchema, file: &PinnedFile, column: usize) -> bool {
+    let (Some(layout), Some(stored)) = (cached_layout(file), cached_column(Mode::Encoded, table, file, column)) else {
+        return false;
+    };
+    let (cache, column) = (file.pin.inner().options.cache.segments(), column_hash(Mode::Encoded, table, column));
+    let id = |number| ChunkId { file: file.entry.file.id, modified: layout.modified, column, number };
+    2 * (0..stored.leaves.len()).filter(|number| cache.has_chunk(id(*number))).count() > stored.leaves.len()
 }
 
 /// Replaces an error by the file's corruption, if it has any. That also marks the partition, which gets it repaired.

@@ -2,13 +2,10 @@
 
 use datafusion::common::ScalarValue;
 
-use super::Mode;
-use super::exec::BlockScanExec;
 use super::file::BlockFile;
 use crate::error::Result;
 use crate::partition::pin::PinnedVersion;
 use crate::scan::reader::PinnedFile;
-use crate::scan::{Predicates, ScanRequest, pruned_files};
 use crate::state::VisibleFile;
 
 /// For each column, the minimum and maximum of those of the `zones` that have both. Without a zone map they are the file's.
@@ -18,11 +15,7 @@ pub(crate) async fn zone_bounds(
     columns: &[usize],
     zones: &[usize],
 ) -> Result<Vec<Vec<(ScalarValue, ScalarValue)>>> {
-    let (table, pinned, predicates) = (&pin.view().schema, PinnedFile::new(pin, entry), Predicates::split(&[]));
-    let (files, pruning) = pruned_files(table, vec![pinned.clone()], None, 1, &predicates)?;
-    let request = ScanRequest::default();
-    let plan = BlockScanExec::try_new(Mode::Encoded, table, files, pruning, columns.to_vec(), predicates, request)?;
-    let mut file = BlockFile::new(plan.scan, pinned).await?;
+    let mut file = BlockFile::alone(PinnedFile::new(pin, entry), columns).await?;
     file.load_zone_maps(columns).await?;
     let bounds = |column: usize, zone: usize| match file.zone_map(column) {
         Some(map) => map.values_of(zone).filter(|(min, max)| !min.is_null() && !max.is_null()),

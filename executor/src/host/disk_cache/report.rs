@@ -2,23 +2,25 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
+    compute::Compute,
     ids::PartitionId,
     node_calls::{NodeCalls, decode, encode},
     snapshot::{HOT_FILES_CALL, STORE_ONLY_CALL},
 };
 
-use crate::{host::PartitionHost, metric};
+use crate::{fetch::Hot, host::PartitionHost, metric};
 
 impl PartitionHost {
-    /// Answers [`STORE_ONLY_CALL`] and [`HOT_FILES_CALL`].
-    pub(crate) fn serve_disk_cache(self: &Arc<Self>, calls: &NodeCalls) {
+    /// Answers [`STORE_ONLY_CALL`] and [`HOT_FILES_CALL`], and warms the copies that come here on `compute`.
+    pub(crate) fn serve_disk_cache(self: &Arc<Self>, calls: &NodeCalls, compute: Compute) {
+        self.copies.warm_on(compute);
         let host = Arc::clone(self);
         calls.serve(STORE_ONLY_CALL, move |_| Box::pin(std::future::ready(encode(&host.store_only_bytes()))));
         let host = Arc::clone(self);
         calls.serve(HOT_FILES_CALL, move |body| {
             let files =
                 decode::<PartitionId>(&body).and_then(|id| host.slot(id).ok_or_else(|| host.unknown(id))?.partition());
-            Box::pin(std::future::ready(files.and_then(|partition| encode(&partition.hot_files()))))
+            Box::pin(std::future::ready(files.and_then(|partition| encode(&Hot::of(&partition)))))
         });
     }
 

@@ -37,7 +37,9 @@ pub(super) async fn measure(setup: &Setup<'_>, findings: &mut Findings) -> anyho
     let measure = async |cluster: &mut Running| {
         let compare =
             async |other: &mut Running| all_local(setup, [&mut *cluster, other], &data, &load, findings).await;
-        setup.with_cluster(if setup.args.baseline.is_some() { Store::OfBaseline } else { Store::Without }, compare).await?;
+        setup
+            .with_cluster(if setup.args.baseline.is_some() { Store::OfBaseline } else { Store::Without }, compare)
+            .await?;
         lose_disk(setup, cluster, &load, findings).await?;
         join(setup, cluster, &load, findings).await
     };

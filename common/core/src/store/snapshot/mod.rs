@@ -62,6 +62,6 @@ pub const ROOM_CALL: &str = "DiskRoom";
 #[doc(hidden)]
 pub const STORE_ONLY_CALL: &str = "StoreOnlyBytes";
 
-/// The node call that takes a partition's ID, and answers with the IDs of the files that its owner has read lately.
+/// The node call that takes a partition's ID, and answers with the files and columns that its owner has read lately.
 #[doc(hidden)]
 pub const HOT_FILES_CALL: &str = "HotFiles";
