@@ -66,7 +66,7 @@ pub enum Step {
     Install,
     /// The copy is a partition, and nobody has been told.
     Installed,
-    /// An object of a cold file is about to be uploaded.
+    /// A data file or its metadata is about to be uploaded.
     Upload,
     /// A file is in the store, and about to be recorded as cold.
     RecordCold,

@@ -109,6 +109,8 @@ pub use keys::write_keys::KeyRule;
 pub use metastore::{MetastoreUsage, metastore_usage};
 #[doc(hidden)]
 pub use offload::evict::Eviction;
+#[doc(hidden)]
+pub use offload::upload::{UploadError, read_back};
 pub use options::compaction::CompactionOptions;
 pub use options::disk_space::{DiskLimit, DiskSpace};
 pub use options::maintenance::{DeltaEncoding, Vacuum};

@@ -29,8 +29,7 @@
 //! | | `statistics` | serves the sketches and samples of partitions |
 //! | | `resources` | divides memory and disk between queries and partitions |
 //! | host | [`host`] | the partitions: assigned, loaded, published, pinned, scanned |
-//! | object store | `snapshots` | uploads, journals, restores and snapshot reads |
-//! | | `cold_store` | the bucket of a cold tier |
+//! | object store | `snapshots` | uploads, journals, restores, snapshot reads and the buckets of cold tiers |
 //! | peers | `fetch` | fetches partitions and files from other executors |
 //! | local resources | [`identity`] | the data directory: who this is, which cluster it belongs to, one process at a time |
 //! | | `disk`, `server`, `failpoint` | disk space, the gRPC listener, fault injection |
@@ -50,7 +49,6 @@ pub mod session;
 pub mod worker;
 
 mod cluster;
-mod cold_store;
 mod compat;
 mod disk;
 mod duties;

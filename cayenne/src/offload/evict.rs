@@ -3,22 +3,22 @@
 //! The order is: read the object back, record it in the metastore, remove the local file. A crash leaves at most a local
 //! copy that the next `open` removes.
 
+use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::FutureExt;
 use uuid::Uuid;
 
-use super::fill::{IN_FLIGHT, strides};
-use super::upload::{checksums, key_filter, statistics};
+use super::metadata::key_filter;
+use super::upload::{read_back, read_error};
 use crate::error::Result;
 use crate::failpoint::Step;
-use crate::file::cold::decode_entries;
 use crate::file::data_file::DataFile;
 use crate::file::remote::{Remote, StoreFolder};
 use crate::file::stored_metadata;
-use crate::file::tail::{LARGEST_TAIL_FILE, damaged};
-use crate::format::hash::Sha256;
+use crate::format::encoding::Checksum;
 use crate::format::layout;
 use crate::metastore::RemoteRecord;
 use crate::partition::disk_cache::{ReadPriority, is_large};
@@ -39,36 +39,6 @@ pub enum Eviction {
 }
 
 impl Partition {
-    /// From now on, large files have [`stored_metadata`](Self::stored_metadata). Release 0.2.0 would not purge it.
-    #[doc(hidden)]
-    pub fn describe_uploads(&self) {
-        self.inner.describes_uploads.store(true, Ordering::Relaxed);
-    }
-
-    /// What to store beside a data file of any version or staged write, once that is uploaded. `None` if there is
-    /// nothing to store.
-    ///
-    /// # Errors
-    /// Those of reading the file.
-    #[doc(hidden)]
-    pub async fn stored_metadata(&self, file: Uuid) -> Result<Option<Vec<u8>>> {
-        let file = self.inner.known_file(file).filter(|_| self.inner.describes_uploads.load(Ordering::Relaxed));
-        let Some(file) = file.filter(|file| file.summary.bytes > LARGEST_TAIL_FILE && !file.in_tail) else {
-            return Ok(None);
-        };
-        let pin = self.pin(None)?;
-        let sums = checksums(&pin, &file).await?;
-        self.fetch_statistics(&file).await;
-        let name = file.name.clone();
-        let read = move |inner: &Arc<Inner>| Ok(inner.metastore.lock().all_statistics(&name));
-        let mut entries = self.blocking("reading statistics", read).await?;
-        if entries.is_empty() && file.is_local() {
-            let computed = Box::pin(statistics(&pin, &VisibleFile::new(&file, 0, &pin.view().schema))).await?;
-            entries = decode_entries(&computed).unwrap_or_default();
-        }
-        Ok(Some(stored_metadata::encode(&file.sha256, &sums, &entries)))
-    }
-
     /// Frees what a data file takes on disk. A whole one goes only after it was read back from `folder`, whose objects must
     /// stay while the partition has the file. Readers and writers go on.
     ///
@@ -86,9 +56,8 @@ impl Partition {
         let Some(sums) = self.inner.stored_checksums(&file, folder).await? else { return Ok(Eviction::NotStored) };
         let remote = Arc::new(Remote::new(&self.inner.dir, file.id, folder.clone()));
         let reader = RemoteReader::with_checksums(&self.inner, &file, Arc::clone(&remote), Arc::clone(&sums));
-        match read_back(&self.inner, &reader).await {
-            Err(error) if error.is_damage() => return Ok(Eviction::Corrupt),
-            outcome => outcome?,
+        if !is_intact(&reader).await? {
+            return Ok(Eviction::Corrupt);
         }
         // On a full disk it is made later, from the store.
         if let Err(error) = Box::pin(keep_filter(&pin, &file, &remote)).await {
@@ -180,21 +149,15 @@ impl Partition {
     }
 }
 
-/// The object is about to become the only copy.
-async fn read_back(inner: &Inner, reader: &RemoteReader) -> Result<()> {
-    let fetch = |blocks| reader.fetch(blocks, ReadPriority::Background);
-    let mut pieces = stream::iter(strides(reader.file.summary.bytes)).map(fetch).buffered(IN_FLIGHT).boxed();
-    let mut hasher = Sha256::default();
-    while let Some(piece) = pieces.try_next().await? {
-        let hashing = tokio::task::spawn_blocking(move || {
-            hasher.update(&piece);
-            hasher
-        });
-        hasher = hashing.await.map_err(|error| inner.died("hashing a data file", error))?;
-    }
-    match hasher.finish() == reader.file.sha256 {
-        true => Ok(()),
-        false => Err(damaged(inner, &reader.file.name, "its object has another SHA-256".to_owned())),
+/// Whether the object has the file's bytes, and its metadata their checksums.
+async fn is_intact(reader: &RemoteReader) -> Result<bool> {
+    let file = &reader.file;
+    let read = move |blocks: Range<u64>| {
+        async move { reader.fetch(blocks, ReadPriority::Background).await.map_err(io::Error::other) }.boxed()
+    };
+    match read_back(file.summary.bytes, Checksum(file.sha256), read).await.map_err(|e| read_error(&file.path, e)) {
+        Err(error) if error.is_damage() => Ok(false),
+        outcome => outcome,
     }
 }
 

@@ -3,12 +3,13 @@
 //! The order is: upload both objects, record them in the metastore, remove the local file. A crash leaves either objects
 //! that nobody uses or a local copy that the next `open` removes.
 //!
-//! * `upload`: one file and its metadata
+//! * `upload`: one file and its `metadata`, also for journals and snapshots
 //! * `unpublished`: files of writes that are still running
 //! * `evict`, `fill`: files that a journal has leave the disk and come back, without a cold tier
 
 pub(crate) mod evict;
 pub(crate) mod fill;
+pub(crate) mod metadata;
 pub(crate) mod unpublished;
 pub(crate) mod upload;
 
@@ -17,7 +18,8 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use self::upload::{Uploaded, keep_metadata, upload};
+use self::metadata::keep_metadata;
+use self::upload::{Uploaded, upload_cold};
 use crate::error::Result;
 use crate::failpoint::Step;
 use crate::file::cold::{Cold, ColdObject};
@@ -101,7 +103,7 @@ impl Partition {
 /// Uploads a local file, whether it is published, staged or not recorded yet, and removes it.
 async fn offload(pin: &PinnedVersion, tier: &ColdTier, file: &Arc<DataFile>) -> Result<()> {
     pin.inner().check_writable()?;
-    let Uploaded { cold, metadata } = match upload(pin, tier, file).await {
+    let Uploaded { cold, metadata } = match upload_cold(pin, tier, file).await {
         Ok(uploaded) => uploaded,
         // Another upload came first.
         Err(_) if file.cold().is_some() => return Ok(()),

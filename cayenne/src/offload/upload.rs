@@ -1,162 +1,167 @@
-//! Uploads one data file, with all that is needed to leave it in the store: block checksums, key filter and statistics.
+//! Uploads one data file and then its metadata, to a journal, a table's snapshots or a cold tier.
+//!
+//! They differ in their keys and in the format of the metadata. An object that is to become the only copy is [read back](read_back):
+//! by a cold tier's store at once, and from a journal when the file is evicted.
 
 use std::fs::File;
-use std::io;
-use std::num::NonZeroUsize;
+use std::io::{self, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use datafusion::execution::TaskContext;
-use datafusion::physical_plan::execute_stream;
-use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use uuid::Uuid;
 
+use super::fill::{IN_FLIGHT, strides};
+use super::metadata::{checksums, key_filter, statistics};
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
-use crate::file::checked::{BlockSums, CheckedFile};
-use crate::file::cold::{Cold, ColdObject, ColdSection, encode_entries};
+use crate::file::cold::{Cold, ColdObject, ColdSection};
 use crate::file::data_file::DataFile;
 use crate::file::file_set::CreatedFiles;
-use crate::file::statistics::{StatisticsBuilder, covered_columns};
 use crate::format::encoding::Checksum;
-use crate::format::layout;
-use crate::format::local_file::{self, LocalFile};
-use crate::keyed::reader::KeyReader;
-use crate::keys::bloom::BloomFilter;
-use crate::keys::cold::stored_hash;
-use crate::partition::cold::{self, ColdTier};
+use crate::format::hash::Sha256;
+use crate::format::{layout, local_file};
+use crate::partition::cold::{ColdStore, ColdTier};
 use crate::partition::pin::PinnedVersion;
-use crate::partition::remote::RemoteReader;
-use crate::partition::verify::verify_file;
-use crate::partition::{Inner, checksums};
-use crate::scan::reader::PinnedFile;
-use crate::scan::{ScanRequest, scan_files};
+use crate::partition::read::read_file;
+use crate::partition::{Inner, Partition};
 use crate::state::VisibleFile;
 
-/// Key filters stay on disk, so each takes at most this fraction of its file's size …
-const FILTER_SHARE: u64 = 8;
-/// … but may always have these bytes.
-const SMALL_FILTER: u64 = 64 << 10;
+/// A temporary copy is read in ranges of this length.
+const COPY_BYTES: u64 = 8 << 20;
 
-/// A file that is in the store, and that nothing names yet.
+/// Why an upload failed.
+#[derive(Debug)]
+pub enum UploadError {
+    /// The file could not be read for a temporary copy.
+    Read(io::Error),
+    /// The store's own error.
+    Store(io::Error),
+    /// Of the partition or its disk.
+    Partition(Error),
+}
+
+impl From<Error> for UploadError {
+    fn from(error: Error) -> Self {
+        Self::Partition(error)
+    }
+}
+
+/// A file that is in the cold tier, and that nothing names yet.
 pub(crate) struct Uploaded {
     pub(crate) cold: Cold,
     pub(crate) metadata: Bytes,
 }
 
-/// The file need not be part of the pinned version, which only lends its columns.
-pub(crate) async fn upload(pin: &PinnedVersion, tier: &ColdTier, file: &Arc<DataFile>) -> Result<Uploaded> {
-    let inner = pin.inner();
+impl Partition {
+    /// Uploads a large data file of any version or staged write, wherever it is, and its
+    /// [`stored_metadata`](Self::stored_metadata). `keys` are those of the two objects.
+    ///
+    /// # Errors
+    /// See [`UploadError`]. The first object may be there.
+    #[doc(hidden)]
+    pub async fn upload(&self, file: Uuid, store: &dyn ColdStore, keys: [String; 2]) -> Result<(), UploadError> {
+        let gone = || Error::io("upload", self.inner.dir.join(layout::file_name(file)), io::ErrorKind::NotFound.into());
+        let known = self.inner.known_file(file).ok_or_else(gone)?;
+        let metadata = async move { self.stored_metadata(file).await.map(|found| found.map(Bytes::from)) };
+        put_objects(self, &known, store, keys, metadata.boxed()).await
+    }
+}
+
+/// Uploads under a new key. The file need not be part of the pinned version, which only lends its columns.
+pub(crate) async fn upload_cold(pin: &PinnedVersion, tier: &ColdTier, file: &Arc<DataFile>) -> Result<Uploaded> {
+    let (inner, partition) = (pin.inner(), pin.partition());
     let entry = VisibleFile::new(file, 0, &pin.view().schema);
     let checksums: Vec<u8> = checksums(pin, file).await?.iter().flat_map(|sum| sum.to_le_bytes()).collect();
-    let keys = key_filter(pin, &entry).await?;
+    let filter = key_filter(pin, &entry).await?;
     let statistics = statistics(pin, &entry).await?;
     // Held from before the upload, so that no clean-up takes the objects for abandoned.
     let cold = Cold::new(ColdObject {
         key: format!("{}/{}/{}", tier.folder, inner.identity.partition_id, Uuid::now_v7().simple()),
         checksums: ColdSection::of(&checksums),
-        keys: ColdSection::of(&keys),
+        keys: ColdSection::of(&filter),
         statistics: ColdSection::of(&statistics),
     });
-    let metadata = Bytes::from([checksums, keys, statistics].concat());
-    let failed = |error: std::io::Error| Error::ColdUnavailable {
-        place: Arc::clone(&inner.place),
-        file: file.name.clone(),
-        detail: error.to_string(),
-    };
-    inner.step(Step::Upload)?;
+    let metadata = Bytes::from([checksums, filter, statistics].concat());
+    let keys = [cold.object.data_key(), cold.object.metadata_key()];
+    let ready = std::future::ready(Ok(Some(metadata.clone()))).boxed();
+    match put_objects(&partition, file, tier.store.as_ref(), keys, ready).await {
+        Ok(()) => Ok(Uploaded { cold, metadata }),
+        Err(UploadError::Read(error)) => Err(read_error(&file.path, error)),
+        Err(UploadError::Store(error)) => Err(inner.unavailable(file, &error)),
+        Err(UploadError::Partition(error)) => Err(error),
+    }
+}
+
+/// The metadata goes last, so whoever finds it also finds the file.
+async fn put_objects(
+    partition: &Partition,
+    file: &Arc<DataFile>,
+    store: &dyn ColdStore,
+    keys: [String; 2],
+    metadata: BoxFuture<'_, Result<Option<Bytes>>>,
+) -> Result<(), UploadError> {
+    let [data_key, metadata_key] = keys;
     let (bytes, sha256) = (file.summary.bytes, Checksum(file.sha256));
-    let joined = if local_file::is_in_pieces(&file.path) { Some(join_pieces(pin, file).await?) } else { None };
-    let path = joined.as_ref().map_or(&file.path, |(path, _)| path);
-    tier.store.put_file(&cold.object.data_key(), path, bytes, sha256).await.map_err(failed)?;
-    drop(joined);
-    inner.step(Step::Upload)?;
-    tier.store.put(&cold.object.metadata_key(), metadata.clone()).await.map_err(failed)?;
-    Ok(Uploaded { cold, metadata })
-}
-
-/// Writes the local copy of a cold file's metadata. It needs no sync: readers check it, and the store has it. Blocks.
-pub(crate) fn keep_metadata(dir: &Path, file: Uuid, metadata: &[u8]) -> Result<()> {
-    let path = layout::cold_metadata(dir, file);
-    // Not with its parents: the partition may have been removed.
-    let made = match std::fs::create_dir(dir.join(layout::COLD)) {
-        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => Ok(()),
-        made => made,
-    };
-    made.and_then(|()| std::fs::write(&path, metadata)).map_err(|source| Error::io("write", &path, source))
-}
-
-/// A temporary whole copy of a file that was derived before the table had a cold tier. The store checks its hash.
-async fn join_pieces(pin: &PinnedVersion, file: &Arc<DataFile>) -> Result<(PathBuf, CreatedFiles)> {
-    let file = Arc::clone(file);
-    let join = move |inner: &Arc<Inner>| {
-        // After a crash, it is an orphan like any other.
-        let name = layout::file_name(layout::new_file_id());
-        let (path, created) = (inner.dir.join(&name), CreatedFiles::of(&inner.context, vec![name]));
-        let copy = || -> io::Result<()> {
-            let (local, mut whole) = (LocalFile::open(&file.path)?, File::create_new(&path)?);
-            for piece in local.pieces() {
-                io::copy(&mut &piece.handle, &mut whole)?;
-            }
-            Ok(())
+    partition.inner.step(Step::Upload)?;
+    let needs_copy = !file.is_local()
+        || local_file::is_in_pieces(&file.path)
+        || match store.put_file(&data_key, &file.path, bytes, sha256).await {
+            // Asked afterwards, since it may leave the disk at any time.
+            Err(_) if !file.is_local() => true,
+            written => written.map(|()| false).map_err(UploadError::Store)?,
         };
-        copy().map_err(|source| Error::io("copy", &file.path, source))?;
-        Ok((path, created))
-    };
-    pin.partition().blocking("copying a data file", join).await
+    if needs_copy {
+        let (path, _created) = Box::pin(whole_copy(partition, file)).await?;
+        store.put_file(&data_key, &path, bytes, sha256).await.map_err(UploadError::Store)?;
+    }
+    let Some(metadata) = metadata.await? else { return Ok(()) };
+    partition.inner.step(Step::Upload)?;
+    store.put(&metadata_key, metadata).await.map_err(UploadError::Store)
 }
 
-/// The block checksums of a file, wherever it is.
-pub(super) async fn checksums(pin: &PinnedVersion, file: &Arc<DataFile>) -> Result<BlockSums> {
-    if let Some(cold) = file.cold() {
-        return cold::checksums(pin.inner(), file, cold).await.cloned().map_err(|e| e.into_error(pin.inner(), file));
+/// A temporary copy of a file that is cold, remote or in pieces. After a crash, it is an orphan like any other.
+async fn whole_copy(partition: &Partition, file: &Arc<DataFile>) -> Result<(PathBuf, CreatedFiles), UploadError> {
+    let name = layout::file_name(layout::new_file_id());
+    let (path, created) = (partition.inner.dir.join(&name), CreatedFiles::of(&partition.inner.context, vec![name]));
+    let mut whole = File::create_new(&path).map_err(|source| Error::io("create", &path, source))?;
+    for number in 0..file.summary.bytes.div_ceil(COPY_BYTES) {
+        let range = number * COPY_BYTES..((number + 1) * COPY_BYTES).min(file.summary.bytes);
+        let bytes = read_file(partition.clone(), Arc::clone(file), range).await.map_err(UploadError::Read)?;
+        let target = path.clone();
+        let write = move |_: &Arc<Inner>| match whole.write_all(&bytes) {
+            Ok(()) => Ok(whole),
+            Err(source) => Err(Error::io("write", target, source)),
+        };
+        whole = partition.blocking("copying a data file", write).await?;
     }
-    if let Some(remote) = file.remote() {
-        return Ok(RemoteReader::open(pin.inner(), file, remote).await?.sums);
-    }
-    let file = Arc::clone(file);
-    let read = move |inner: &Arc<Inner>| {
-        let sums = CheckedFile::open(&file).and_then(|checked| checksums::load(inner, &checked));
-        sums.map_err(|source| verify_file(inner, &file).err().unwrap_or_else(|| Error::io("read", &file.path, source)))
-    };
-    pin.partition().blocking("reading checksums", read).await
+    Ok((path, created))
 }
 
-/// Of all rows, deleted or not, so that it serves every version.
-pub(super) async fn key_filter(pin: &PinnedVersion, entry: &VisibleFile) -> Result<Vec<u8>> {
-    let Some(keyed) = pin.inner().unique_key() else { return Ok(Vec::new()) };
-    let stored = &entry.file.summary;
-    let room = SMALL_FILTER.max(stored.bytes / FILTER_SHARE);
-    // Twice the usual bits: a false positive costs a request.
-    let mut filter = BloomFilter::with_capacity(stored.rows.saturating_mul(2).min(room / 2));
-    let mut batches = KeyReader::new(pin, keyed).read(entry, Vec::new())?;
-    while let Some(batch) = batches.next().await {
-        let keys = batch?.keys;
-        (0..keys.len()).for_each(|index| filter.add_hash(stored_hash(keys.get(index))));
+/// Whether the first `bytes` of an object have this SHA-256. `read` gives a range of it.
+///
+/// # Errors
+/// Those of `read`.
+pub async fn read_back<F>(bytes: u64, sha256: Checksum, read: impl FnMut(Range<u64>) -> F + Send) -> io::Result<bool>
+where
+    F: Future<Output = io::Result<Bytes>> + Send,
+{
+    let mut pieces = stream::iter(strides(bytes)).map(read).buffered(IN_FLIGHT).boxed();
+    let mut hasher = Sha256::default();
+    while let Some(piece) = pieces.try_next().await? {
+        let hashing = tokio::task::spawn_blocking(move || {
+            hasher.update(&piece);
+            hasher
+        });
+        hasher = hashing.await.map_err(io::Error::other)?;
     }
-    while filter.memory() as u64 > room && filter.fold() {}
-    Ok(filter.encode())
+    Ok(hasher.finish() == sha256.0)
 }
 
-pub(super) async fn statistics(pin: &PinnedVersion, entry: &VisibleFile) -> Result<Vec<u8>> {
-    let schema = &pin.view().schema;
-    let columns = covered_columns(schema);
-    if columns.is_empty() {
-        return Ok(Vec::new());
-    }
-    let request = ScanRequest {
-        projection: Some(columns),
-        in_order: true,
-        splits: NonZeroUsize::new(1),
-        ..ScanRequest::default()
-    };
-    let plan = scan_files(pin, schema, vec![PinnedFile::new(pin, entry)], 1, &request)?;
-    let mut batches = execute_stream(plan, Arc::new(TaskContext::default()))?;
-    let mut builder = StatisticsBuilder::new(schema, entry.file.id);
-    while let Some(batch) = batches.next().await {
-        builder.push_covered(batch?.columns());
-        tokio::task::yield_now().await;
-    }
-    Ok(encode_entries(&builder.finish_at_any_size(entry.file.summary.bytes)))
+/// The engine's error that a failed read of a data file wraps, if it does.
+pub(super) fn read_error(path: &Path, error: io::Error) -> Error {
+    error.downcast::<Error>().unwrap_or_else(|source| Error::io("read", path, source))
 }

@@ -204,7 +204,7 @@ impl Inner {
         self.disk_cache.get().ok_or_else(|| self.unavailable(file, &"its store is not known yet"))
     }
 
-    fn unavailable(&self, file: &DataFile, detail: &dyn ToString) -> Error {
+    pub(crate) fn unavailable(&self, file: &DataFile, detail: &dyn ToString) -> Error {
         Error::ColdUnavailable { place: Arc::clone(&self.place), file: file.name.clone(), detail: detail.to_string() }
     }
 

@@ -13,7 +13,8 @@ use crate::file::cold::Cold;
 use crate::format::layout;
 use crate::manifest::partition::{COLD_FORMAT, PartitionManifest};
 use crate::metastore::Metastore;
-use crate::offload::upload::{Uploaded, keep_metadata, upload};
+use crate::offload::metadata::keep_metadata;
+use crate::offload::upload::{Uploaded, upload_cold};
 use crate::options::PartitionOptions;
 use crate::partition::cold::ColdTier;
 use crate::partition::{InMemory, Partition};
@@ -58,7 +59,7 @@ impl Partition {
             let record = record_of(&files[0], &schema, files[0].write_id).map_err(|e| manifest.damaged(e))?;
             let local = data_files(&reader.inner, &[record], &schema).map_err(|e| manifest.damaged(e))?;
             for file in local {
-                let Uploaded { cold, metadata } = upload(&reader.pin(None)?, &tier, &file).await?;
+                let Uploaded { cold, metadata } = upload_cold(&reader.pin(None)?, &tier, &file).await?;
                 let dir = dir.clone();
                 let free = move || {
                     layout::remove_file(&file.path)?;

@@ -1,14 +1,14 @@
 //! Partitions go into an object store, and come back from it.
 //!
 //! * `upload` – a partition at a version becomes a manifest and data files in the store
-//! * `download` – a cold file passes through the disk on its way there
+//! * `bucket` – a store as Cayenne uploads to it, also that of a cold tier
 //! * `journal` – each write goes there before its commit, where the table promises that; `replay`: and comes back
 //! * `stores` – the open stores, and reads of remote files; `source`: the files of one, for an installation
 //! * `restore` – the installation of a partition whose rows are not on this disk; `turns`: in which order
 //! * `difference` – what a partition lacks of a snapshot, as a staged write
 //! * `read` – the rows of a snapshot for a statement; `stored`: whether they are what it says
+mod bucket;
 mod difference;
-mod download;
 mod journal;
 mod read;
 mod replay;
@@ -36,6 +36,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub(crate) use self::{
+    bucket::Bucket,
     journal::{Background, Journal, Packer, Prepared, Uploader},
     restore::{Restore, Wanted, newest_version},
     stores::as_io,

@@ -1,5 +1,5 @@
 //! The object stores that this executor has opened, and its reads of their data files.
-use std::{collections::HashMap, io, ops::Range, sync::Arc, time::Duration};
+use std::{collections::HashMap, fmt, io, ops::Range, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
@@ -103,7 +103,24 @@ pub(super) async fn read_range(store: &SnapshotStore, key: &str, range: Range<u6
     }
 }
 
+/// An error on its way through Cayenne, which shows only its text.
+#[derive(Debug)]
+struct Wrapped(Error);
+
+impl fmt::Display for Wrapped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.message)
+    }
+}
+
+impl std::error::Error for Wrapped {}
+
 pub(crate) fn as_io(error: Error) -> io::Error {
     let kind = if error.kind == ErrorKind::NotFound { io::ErrorKind::NotFound } else { io::ErrorKind::Other };
-    io::Error::new(kind, error.message)
+    io::Error::new(kind, Wrapped(error))
+}
+
+/// The inverse of [`as_io`].
+pub(super) fn from_io(error: io::Error) -> Error {
+    error.downcast::<Wrapped>().map_or_else(|other| Error::unavailable(other.to_string()), |wrapped| wrapped.0)
 }

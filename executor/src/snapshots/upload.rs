@@ -6,11 +6,11 @@ use ancho_common::{
     error::{Error, Result},
     snapshot::{SnapshotStore, StoredObject, names},
 };
-use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, Partition, PartitionManifest};
+use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, Partition, PartitionManifest, UploadError};
 use futures::{TryStreamExt, stream};
 use uuid::Uuid;
 
-use super::download::Download;
+use super::{Bucket, stores::from_io};
 use crate::storage::{from_storage, out_of_descriptors};
 
 /// Files of a partition that are on their way at a time.
@@ -18,44 +18,37 @@ const FILES_IN_FLIGHT: usize = 3;
 /// The same if all are small, as those of a second's inserts are.
 const SMALL_FILES_IN_FLIGHT: usize = 16;
 
-/// Brings data files of a partition into a folder of a store, each before its metadata. Their bytes are checked on the way.
+/// Brings data files of a partition into a folder of a store, with checked bytes. Small ones go from memory, as into packs.
 pub(crate) async fn upload_files(
     (store, folder): (&SnapshotStore, &str),
     (source, partition): (&dyn FileSource, &Partition),
     files: &[&ManifestFile],
 ) -> Result<()> {
-    let dir = partition.dir();
+    let bucket = &Bucket::of_snapshots(store);
     let upload = |position: usize| async move {
         let file = files[position];
-        let object =
-            StoredObject { key: names::file(folder, file.id), bytes: file.bytes, sha256: file.sha256.to_string() };
+        let key = names::file(folder, file.id);
         if file.bytes > LARGEST_TAIL_FILE {
-            let needs_copy = file.is_in_pieces(dir)
-                || match store.write_file(&object, dir.join(file.name())).await {
-                    // Asked afterwards, since it may go cold at any time.
-                    Err(_) if source.is_cold(file) => true,
-                    written => written.map(|()| false)?,
-                };
-            if needs_copy {
-                let download = Download::of(source, dir, file).await?;
-                store.write_file(&object, download.0.clone()).await?;
-            }
-        } else {
-            store.write(&object.key, read_small(source, file).await?).await?;
+            let keys = [key, names::file_metadata(folder, file.id)];
+            return Box::pin(partition.upload(file.id, bucket, keys)).await.map_err(|e| not_uploaded(file, e));
         }
-        arrived(store, &object).await?;
-        if file.bytes > LARGEST_TAIL_FILE { upload_metadata(store, folder, partition, file.id).await } else { Ok(()) }
+        store.write(&key, read_small(source, file).await?).await?;
+        arrived(store, &StoredObject { key, bytes: file.bytes, sha256: file.sha256.to_string() }).await
     };
     let all_small = files.iter().all(|file| file.bytes <= LARGEST_TAIL_FILE);
     let in_flight = if all_small { SMALL_FILES_IN_FLIGHT } else { FILES_IN_FLIGHT };
     stream::iter((0..files.len()).map(Ok)).try_for_each_concurrent(in_flight, upload).await
 }
 
-/// With it, the data file can be read by ranges.
-async fn upload_metadata(store: &SnapshotStore, folder: &str, partition: &Partition, file: Uuid) -> Result<()> {
-    match partition.stored_metadata(file).await.map_err(|e| from_storage("describing a data file", e))? {
-        Some(metadata) => store.write(&names::file_metadata(folder, file), metadata.into()).await,
-        None => Ok(()),
+fn not_uploaded(file: &ManifestFile, error: UploadError) -> Error {
+    match error {
+        UploadError::Read(error) => unreadable(file, &error),
+        UploadError::Store(error) => from_io(error),
+        // Such as a disk without room for a temporary copy.
+        UploadError::Partition(error @ cayenne::Error::Io { .. }) if !error.is_out_of_descriptors() => {
+            Error::unavailable(error.to_string())
+        }
+        UploadError::Partition(error) => from_storage("uploading a data file", error),
     }
 }
 
@@ -64,8 +57,10 @@ pub(crate) async fn upload_missing_metadata(store: &SnapshotStore, folder: &str,
     for file in partition.cached_files().into_iter().filter(|file| !file.is_remote) {
         if store.look(&names::file_metadata(folder, file.id)).await?.is_none()
             && store.look(&names::file(folder, file.id)).await?.is_some_and(|found| found.bytes == file.bytes)
+            && let Some(metadata) =
+                partition.stored_metadata(file.id).await.map_err(|e| from_storage("describing a data file", e))?
         {
-            upload_metadata(store, folder, partition, file.id).await?;
+            store.write(&names::file_metadata(folder, file.id), metadata.into()).await?;
         }
     }
     Ok(())
@@ -79,7 +74,7 @@ pub(super) async fn read_small(source: &dyn FileSource, file: &ManifestFile) -> 
     Ok(bytes)
 }
 
-pub(super) fn unreadable(file: &ManifestFile, error: &std::io::Error) -> Error {
+fn unreadable(file: &ManifestFile, error: &std::io::Error) -> Error {
     let doing = format!("reading data file {}", file.name());
     if cayenne::is_out_of_descriptors(error) {
         out_of_descriptors(&doing, error)

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{Assignment, PartitionHost};
-use crate::cold_store::Bucket;
+use crate::snapshots::Bucket;
 
 /// By table, with a signal for each new one.
 #[derive(Debug, Default)]
@@ -69,7 +69,7 @@ impl PartitionHost {
         // The schedulers have checked the options.
         let settings = ColdSettings::of(&options).ok()??;
         let folder = cold_tier::folder(&self.cluster.id()?, table);
-        let tier = ColdTier::new(Arc::new(Bucket::open(&settings.location)), folder, settings.unpublished_bytes());
+        let tier = ColdTier::new(Arc::new(Bucket::of_cold_tier(&settings.location)), folder, settings.unpublished_bytes());
         let made = Arc::new(TableTier { options, settings, tier });
         tiers.insert(table, Arc::clone(&made));
         self.cold_tiers.1.notify_one();
