@@ -1,9 +1,7 @@
 //! The cold tiers of the tables that have partitions here. Primaries upload files; followers learn of that when they align.
 //!
-//! * `choice` – which files go; pure
 //! * `tiering` – the background work
 //! * `usage` – which objects must not be deleted
-mod choice;
 mod tiering;
 mod usage;
 
@@ -20,6 +18,11 @@ use tokio::sync::Notify;
 
 use super::{Assignment, PartitionHost};
 use crate::snapshots::Bucket;
+
+/// A partition's share of the limit holds about this many files, so that the newest rows can stay when old ones go.
+const FILES_PER_SHARE: u64 = 4;
+
+const SMALLEST_FILE: u64 = 256 << 10;
 
 /// By table, with a signal for each new one.
 #[derive(Debug, Default)]
@@ -57,7 +60,7 @@ impl PartitionHost {
     /// The default size of a table's files, of which several must fit into a partition's share of the local limit.
     pub(super) fn default_file_bytes(&self, table: TableId, partitions: usize) -> u64 {
         let limit = self.table_tier(table).and_then(|known| known.settings.local_bytes);
-        choice::file_bytes(self.options.partitions.target_file_bytes, limit, partitions)
+        file_bytes(self.options.partitions.target_file_bytes, limit, partitions)
     }
 
     fn table_tier(&self, table: TableId) -> Option<Arc<TableTier>> {
@@ -69,10 +72,31 @@ impl PartitionHost {
         // The schedulers have checked the options.
         let settings = ColdSettings::of(&options).ok()??;
         let folder = cold_tier::folder(&self.cluster.id()?, table);
-        let tier = ColdTier::new(Arc::new(Bucket::of_cold_tier(&settings.location)), folder, settings.unpublished_bytes());
+        let tier =
+            ColdTier::new(Arc::new(Bucket::of_cold_tier(&settings.location)), folder, settings.unpublished_bytes());
         let made = Arc::new(TableTier { options, settings, tier });
         tiers.insert(table, Arc::clone(&made));
         self.cold_tiers.1.notify_one();
         Some(made)
+    }
+}
+
+/// The size of local files, where `usual` holds without a limit. A limit of 0 keeps no file, whatever its size.
+fn file_bytes(usual: u64, limit: Option<u64>, partitions: usize) -> u64 {
+    match limit {
+        None | Some(0) => usual,
+        Some(limit) => (limit / partitions.max(1) as u64 / FILES_PER_SHARE).max(SMALLEST_FILE).min(usual),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::file_bytes;
+
+    #[test]
+    fn several_files_fit_into_a_partitions_share_of_the_limit() {
+        let sizes =
+            [None, Some(0), Some(1), Some(64 << 20), Some(1 << 40)].map(|limit| file_bytes(256 << 20, limit, 2));
+        assert_eq!(sizes.map(|bytes| bytes >> 10), [256 << 10, 256 << 10, 256, 8 << 10, 256 << 10]);
     }
 }

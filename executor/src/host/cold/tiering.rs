@@ -12,12 +12,13 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, warn};
 use uuid::Uuid;
 
-use super::{
-    TableTier,
-    choice::{Limits, oldest},
-};
+use super::TableTier;
 use crate::{
-    host::{Duty, PartitionHost, slot::Slot},
+    host::{
+        Duty, PartitionHost,
+        disk_cache::plan::{Limits, to_offload},
+        slot::Slot,
+    },
     lease::Lease,
     metric,
 };
@@ -144,7 +145,7 @@ impl Round {
         let primaries: Vec<&Held> = self.held.iter().filter(|held| held.is_primary()).collect();
         let files: Vec<Vec<TierFile>> = primaries.iter().map(|held| held.partition.tier_files()).collect();
         let limits = Limits { bytes: settings.local_bytes, files: settings.local_files };
-        let chosen = oldest(&files, limits.of_primaries(primaries.len(), self.held.len()));
+        let chosen = to_offload(&files, limits.of_primaries(primaries.len(), self.held.len()));
         for (at, held) in primaries.into_iter().enumerate() {
             let Some(newest) = chosen[at].last().filter(|_| held.is_primary()) else { continue };
             let ids: Vec<Uuid> = chosen[at].iter().map(|file| file.id).collect();
@@ -170,7 +171,7 @@ impl Round {
         let limits = Limits { bytes: Some(self.tier.settings.unpublished_bytes() / SUPERSEDED_SHARE), files: None };
         let choose = || {
             let files: Vec<Vec<TierFile>> = self.held.iter().map(|held| held.partition.superseded_files()).collect();
-            oldest(&files, limits)
+            to_offload(&files, limits)
         };
         if choose().iter().all(Vec::is_empty) {
             return Ok(());

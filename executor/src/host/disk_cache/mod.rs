@@ -1,10 +1,10 @@
 //! The disk as a cache of the object store: it is filled with the files that restores and moves have left there, and when it is
 //! short, files that a journal has are evicted (docs/object-store.md).
 //!
-//! * `plan` – which files; pure
+//! * `plan` – which files, also for cold tiers; pure
 //! * `work` – the background work
 //! * `report` – what others are told: tables that depend on the store, and hot files
-mod plan;
+pub(super) mod plan;
 mod report;
 mod work;
 
