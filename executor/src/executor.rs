@@ -42,7 +42,9 @@ use crate::{
     server,
     session::{DiskGauge, Lease, Session, SessionLinks, SessionStatus},
     statistics::StatisticsService,
-    worker::{SchedulerAssigner, cluster_worker, forward::ForwardService, stable_scan::StableScanService},
+    worker::{
+        SchedulerAssigner, cluster_worker, drop_finished_plans, forward::ForwardService, stable_scan::StableScanService,
+    },
 };
 
 /// How long a stop waits for senders and running requests.
@@ -296,6 +298,11 @@ fn routes(
     let forwarded = OnCompute::new(forwarded, compute.clone()).tracked_by(running.task_calls.clone());
     let accounts = queries.accounts().clone();
     let worker = cluster_worker(host, assigner, runtime, queries);
+    let planned = Worker::clone(&worker);
+    running.host.serve_releases(&calls, move || {
+        let planned = planned.clone();
+        async move { drop_finished_plans(&planned).await }
+    });
     let (scans, statistics) = (scans.charging(accounts.clone()), statistics.charging(accounts.clone()));
     let whole_tasks = OnCompute::new(TaskService(Worker::clone(&worker)), compute.clone()).charging(accounts.clone());
     let whole_tasks = whole_tasks.tracked_by(running.task_calls.clone());

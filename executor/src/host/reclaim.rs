@@ -1,17 +1,29 @@
-//! On a full disk, superseded versions go before their retention ends, so that deleting rows frees space.
+//! On a full disk, superseded versions go before their retention ends, so that deleting rows frees space. So do those
+//! whose remote files `PURGE HISTORY` is to delete.
 use std::{
+    collections::HashSet,
     fs::File,
     path::Path,
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 
-use ancho_common::disk::{Disk, occupy};
+use ancho_common::{
+    disk::{Disk, occupy},
+    error::Result,
+    ids::PartitionId,
+    node_calls::{NodeCalls, decode},
+    snapshot::{RELEASE_FILES_CALL, names},
+};
+use bytes::Bytes;
 use tracing::warn;
+use uuid::Uuid;
 
 use super::PartitionHost;
+use crate::storage::from_storage;
 
 /// Enough for a statement that is being planned to pin its version.
-const FULL_DISK_RETENTION: Duration = Duration::from_secs(10);
+const SHORTEST_RETENTION: Duration = Duration::from_secs(10);
 /// Twice the log of a metastore at its checkpoint.
 const BALLAST_BYTES: u64 = 8 << 20;
 /// The ballast is at most this part of the reserve, and of the free space.
@@ -45,7 +57,7 @@ impl Ballast {
 impl PartitionHost {
     /// Removes the files of superseded versions that nobody has pinned.
     pub(crate) async fn reclaim_space(&self, ballast: &mut Ballast) {
-        let early = SystemTime::now() + self.options.partitions.retention.grace.saturating_sub(FULL_DISK_RETENTION);
+        let early = self.early_expiry();
         let mut bytes = 0_u64;
         for slot in self.all_slots() {
             if slot.assignment().is_some()
@@ -64,6 +76,42 @@ impl PartitionHost {
         if bytes > 0 {
             warn!(bytes, "the disk was full, so superseded versions were removed early");
         }
+    }
+
+    /// Answers [`RELEASE_FILES_CALL`]. `unpin` drops the plans of finished queries.
+    pub(crate) fn serve_releases<F>(self: &Arc<Self>, calls: &NodeCalls, unpin: impl Fn() -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let host = Arc::clone(self);
+        calls.serve(RELEASE_FILES_CALL, move |body| {
+            let (host, unpinned) = (Arc::clone(&host), unpin());
+            Box::pin(async move {
+                let (id, keys): (PartitionId, Vec<String>) = decode(&body)?;
+                unpinned.await;
+                host.release_files(id, HashSet::from_iter(keys)).await.map(|()| Bytes::new())
+            })
+        });
+    }
+
+    async fn release_files(&self, id: PartitionId, keys: HashSet<String>) -> Result<()> {
+        let journal = names::journal(&self.cluster.id().unwrap_or_default(), id);
+        let is_purged = |file: Uuid| keys.contains(&names::file(&journal, file));
+        if let Some(member) = self.member.get() {
+            member.release_purged(id, &is_purged);
+        }
+        let assigned = self.slot(id).filter(|slot| slot.assignment().is_some());
+        let Some(partition) = assigned.and_then(|slot| slot.partition().ok()) else { return Ok(()) };
+        if partition.remote_files().into_iter().any(|(file, _)| is_purged(file)) {
+            let collected = partition.collect_garbage(self.early_expiry()).await;
+            collected.map_err(|error| from_storage("removing purged versions", error))?;
+        }
+        Ok(())
+    }
+
+    /// The time at which to collect garbage, so that versions stay only for [`SHORTEST_RETENTION`].
+    fn early_expiry(&self) -> SystemTime {
+        SystemTime::now() + self.options.partitions.retention.grace.saturating_sub(SHORTEST_RETENTION)
     }
 }
 

@@ -2,7 +2,7 @@
 pub(crate) mod forward;
 pub(crate) mod stable_scan;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, Result},
@@ -20,7 +20,8 @@ use ancho_common::{
 use ancho_macros::async_trait;
 use ancho_proto::v1::{EnsurePartitionsRequest, scheduler_client::SchedulerClient};
 use datafusion::execution::runtime_env::RuntimeEnv;
-use datafusion_distributed::Worker;
+use datafusion_distributed::{ExecuteTaskRequest, ProducerHead, TaskKey, Worker};
+use uuid::Uuid;
 
 use crate::cluster::KnownCluster;
 pub use crate::compat::query_worker;
@@ -38,6 +39,18 @@ pub(crate) fn cluster_worker(
     let worker = Arc::new(worker_with_sources(parts, Some(ancho_sources::READER)));
     channels.set_own_worker(&worker);
     worker
+}
+
+/// Lets the worker drop its finished plans, and with them their pins. Its task cache does that only while it is used, so this
+/// asks for a task that never exists. It may take a few calls.
+pub(crate) async fn drop_finished_plans(worker: &Worker) {
+    let request = ExecuteTaskRequest {
+        task_key: TaskKey { query_id: Uuid::nil(), stage_id: 0, task_number: 0 },
+        target_partition_start: 0,
+        target_partition_end: 0,
+        producer_head: ProducerHead::None,
+    };
+    drop(tokio::time::timeout(Duration::from_millis(10), Box::pin(worker.execute_task(request))).await);
 }
 
 /// Asks the schedulers for partitions; any of them forwards to the leader.

@@ -4,8 +4,10 @@ use std::{sync::Arc, time::Duration};
 use ancho_common::{
     cold_tier::{ColdUsage, USAGE_CALL},
     error::{Error, Result},
+    ids::PartitionId,
     node_calls::{self, decode, encode},
     plan::channels::Channels,
+    snapshot::RELEASE_FILES_CALL,
 };
 use ancho_control::{
     raft::RaftNode,
@@ -23,6 +25,11 @@ pub(crate) trait ClusterView: Send + Sync {
 
     /// The files of these folders that an executor depends on.
     async fn usage(&self, executor: &Executor, folders: &[String]) -> Result<ColdUsage>;
+
+    /// Asks an executor to drop the superseded versions that depend on these objects of a partition's journal.
+    async fn release(&self, _executor: &Executor, _partition: PartitionId, _keys: &[String]) -> Result<()> {
+        Ok(())
+    }
 
     /// See [`RaftNode::check_before_cleanup`].
     async fn check_before_cleanup(&self) -> Result<()>;
@@ -44,6 +51,11 @@ impl ClusterView for Connected {
     async fn usage(&self, executor: &Executor, folders: &[String]) -> Result<ColdUsage> {
         let (channel, request) = (self.channels.get(&executor.url)?, encode(&folders)?);
         decode(&node_calls::call(channel, USAGE_CALL, request, TIMEOUT).await?)
+    }
+
+    async fn release(&self, executor: &Executor, partition: PartitionId, keys: &[String]) -> Result<()> {
+        let (channel, request) = (self.channels.get(&executor.url)?, encode(&(partition, keys))?);
+        node_calls::call(channel, RELEASE_FILES_CALL, request, TIMEOUT).await.map(drop)
     }
 
     async fn check_before_cleanup(&self) -> Result<()> {

@@ -23,6 +23,7 @@ use std::{
 
 use ancho_common::{
     error::{Error, Result},
+    ids::PartitionId,
     release::ClusterVersion,
     snapshot::{SnapshotStore, store::Listed},
 };
@@ -156,6 +157,24 @@ impl<'a> Sweep<'a> {
             objects.retain(|object| !self.is_kept(&second, object));
         }
         Ok(objects)
+    }
+
+    /// Asks the executors to release those objects of a partition's journal that they held at the beginning. A later sweep
+    /// learns whether they did.
+    pub(crate) async fn ask_to_release(&self, partition: PartitionId, objects: &[Listed]) {
+        let Some(holds) = &self.holds else { return };
+        let is_held = |key: &String| holds::stem(key).is_some_and(|stem| holds.keys.contains(stem));
+        let keys: Vec<String> = objects.iter().map(|object| object.key.clone()).filter(is_held).collect();
+        if keys.is_empty() {
+            return;
+        }
+        let mut calls = Vec::new();
+        for executor in self.state.live_executors() {
+            calls.push(self.cluster.release(executor, partition, &keys));
+        }
+        for error in join_all(calls).await.into_iter().filter_map(Result::err) {
+            tracing::debug!(%partition, %error, "an executor has not released purged files");
+        }
     }
 
     /// Deletes objects immediately, sidecars first. Data files must come from [`unheld`](Self::unheld).

@@ -28,8 +28,10 @@ impl PartitionHost {
 
     /// Blocks.
     fn cold_usage(&self, folders: &[String], is_idle: bool) -> Result<ColdUsage> {
+        let journals = format!("{}/", names::journals(&self.cluster.id().unwrap_or_default()));
+        let only_journals = folders.iter().all(|folder| folder.starts_with(&journals));
         // Before and after, for a partition that is opened or closed meanwhile.
-        let mut unknown = self.unopened()?;
+        let mut unknown = self.unopened(only_journals, is_idle)?;
         let mut keys = BTreeSet::new();
         for folder in folders {
             // The worker frees its last finished plan only with the next query, so that plan may hold a removed partition.
@@ -39,7 +41,7 @@ impl PartitionHost {
             keys.extend(held.into_iter().filter(|key| !(is_idle && is_removed(key))));
         }
         keys.extend(self.stored_files_in_use(folders, is_idle));
-        unknown.extend(self.unopened()?);
+        unknown.extend(self.unopened(only_journals, is_idle)?);
         Ok(ColdUsage { keys, unknown })
     }
 
@@ -64,8 +66,9 @@ impl PartitionHost {
         keys
     }
 
-    /// The partitions whose cold files are not known here: copies, those that cannot be opened, and those set aside.
-    fn unopened(&self) -> Result<BTreeSet<PartitionId>> {
+    /// The partitions whose files are not known here: copies, those that cannot be opened, and those set aside with cold files.
+    /// One that is not assigned needs a journal only for its running queries.
+    fn unopened(&self, only_journals: bool, is_idle: bool) -> Result<BTreeSet<PartitionId>> {
         // Before its first assignments it does not know what it lacks, and once it stops it closes everything.
         if self.applied.lock().is_none() {
             return Err(Error::unavailable(format!("executor {} has no assignments yet", self.executor_id)));
@@ -73,11 +76,12 @@ impl PartitionHost {
         let unreadable = |e: std::io::Error| Error::unavailable(format!("listing partitions: {e}"));
         let mut found = BTreeSet::from_iter(self.copies.on_disk().map_err(unreadable)?);
         let closed = self.all_slots().into_iter().filter(|slot| !matches!(slot.store(), Store::Open(_)));
-        found.extend(closed.map(|slot| slot.id));
+        let needed = closed.filter(|slot| !(only_journals && is_idle && slot.unassigned_since().is_some()));
+        found.extend(needed.map(|slot| slot.id));
         for entry in fs::read_dir(&self.aside).map_err(unreadable)? {
             let entry = entry.map_err(unreadable)?;
             let id = entry.file_name().to_str().and_then(|name| name.split_once('-')?.0.parse().ok());
-            found.extend(id.filter(|_| cayenne::has_cold_files(&entry.path())).map(PartitionId));
+            found.extend(id.filter(|_| !only_journals && cayenne::has_cold_files(&entry.path())).map(PartitionId));
         }
         self.check_lease().map(|()| found)
     }

@@ -1,4 +1,4 @@
-//! Removes superseded versions, and the partitions that are idle, dropped or corrupt.
+//! Removes superseded versions, and the partitions that are idle, dropped, purged or corrupt.
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -13,6 +13,7 @@ use ancho_common::{
 use cayenne::transfer::CachedPartition;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
+use uuid::Uuid;
 
 use super::{Entry, EntryState, Member};
 use crate::host::PartitionHost;
@@ -91,6 +92,15 @@ impl Member {
             }
         }
         found
+    }
+
+    /// Releases a partition if it has a purged file. Its newest version here may have been superseded long ago.
+    pub(in crate::host) fn release_purged(&self, partition: PartitionId, is_purged: &dyn Fn(Uuid) -> bool) {
+        let has_any = |cached: &CachedPartition| {
+            let remote = cached.partition().remote_files().into_iter().map(|(file, _)| file);
+            remote.chain(cached.partition().evictable_files()).any(is_purged)
+        };
+        self.release(|id, state| id == partition && state.cached.as_deref().is_some_and(has_any));
     }
 
     /// Skips those that are being loaded.

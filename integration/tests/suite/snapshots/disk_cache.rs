@@ -195,6 +195,32 @@ mod full {
     use super::*;
 
     #[test]
+    fn a_purge_deletes_the_evicted_files_of_superseded_versions() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let store = tempfile::tempdir()?;
+            let builder = ProcessBuilder::default().executors(2).executor_flags("--disk-cache 1MiB --segment-cache 0");
+            let (cluster, client) = start(builder, &in_folder(store.path())).await?;
+            load(&client, "t", 2, " WITH (replicas = 2)").await?;
+            wait_for_files(&cluster, 0, 0).await?;
+            wait_for_files(&cluster, 1, 0).await?;
+            let former = large_files(store.path())?;
+            ensure!(client.update("DELETE FROM t WHERE k <= 100").await? == 100);
+            // Its finished plan pins the files that OPTIMIZE replaces.
+            let rows = contents(&client, "t").await?;
+            client.update("OPTIMIZE TABLE t").await?;
+            client.update("PURGE HISTORY OF t").await?;
+            let left = large_files(store.path())?;
+            ensure!(left.len() == 2 && former.iter().all(|file| !left.contains(file)), "{former:?}, then {left:?}");
+
+            let past = client.query("SELECT max(s) FROM t FOR VERSION AS OF 1").await.err().context("purged rows")?;
+            ensure!(past.kind() == ErrorKind::NotFound, "{past}");
+            ensure!(contents(&client, "t").await? == rows);
+            cluster.stop().await
+        });
+    }
+
+    #[test]
     fn a_corrupt_object_is_never_the_only_copy() {
         run(async {
             let _turn = turns::shared().await?;

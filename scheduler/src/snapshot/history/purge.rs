@@ -179,6 +179,7 @@ async fn remove_superseded(
             }
             return Ok(());
         }
+        sweep.ask_to_release(id, &objects).await;
         if !pause(began, wait).await {
             return Err(held("some of the history may be gone, and the rest is kept; run the statement again"));
         }

@@ -65,3 +65,8 @@ pub const STORE_ONLY_CALL: &str = "StoreOnlyBytes";
 /// The node call that takes a partition's ID, and answers with the files and columns that its owner has read lately.
 #[doc(hidden)]
 pub const HOT_FILES_CALL: &str = "HotFiles";
+
+/// The node call that takes a partition's ID and the keys of objects that a purge waits for. The executor drops the superseded
+/// versions that depend on them, unless a query reads these.
+#[doc(hidden)]
+pub const RELEASE_FILES_CALL: &str = "ReleaseFiles";
