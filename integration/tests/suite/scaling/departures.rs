@@ -89,6 +89,38 @@ fn a_drain_waits_only_for_readers_and_ends_when_the_executor_is_forgotten() {
     });
 }
 
+#[test]
+fn an_executor_that_owns_nothing_is_forgotten_after_ten_minutes_down() {
+    run(async {
+        let _turn = turns::shared().await?;
+        // Absence is timed by the monotonic clock, so that jumps too.
+        let builder = ProcessBuilder::default().own_clocks()?.env("FAKETIME_DONT_FAKE_MONOTONIC", "0");
+        let mut cluster = builder.start().await?;
+        let client = cluster.client(0)?;
+        fill(&client, "t").await?;
+        client.action("ancho.drain", r#"{"executor":"executor-2"}"#).await?;
+        wait_for(&client, 1, "system.executors WHERE partitions = 0").await?;
+        wait_for(&client, 0, "system.moves").await?;
+        let empty = first_column(&client.query("SELECT executor_id FROM system.executors WHERE partitions = 0").await?)?;
+        cluster.kill_executor(0).and(cluster.kill_executor(1))?;
+        wait_for(&client, 2, "system.executors WHERE state = 'down'").await?;
+
+        let began = single_integer(&client.query("SELECT to_unixtime(now())").await?)?;
+        cluster.set_clock(0, 480)?;
+        wait_for(&client, 2, &format!("system.executors WHERE to_unixtime(now()) >= {began} + 483")).await?;
+        cluster.set_clock(0, 610)?;
+        wait_for(&client, 1, "system.executors").await?;
+        let status = client.status().await?;
+        ensure!(status["expired_executors"] == serde_json::json!(empty), "{status}");
+
+        // Its drain has ended with it.
+        cluster.start_executor(0).and(cluster.start_executor(1))?;
+        wait_for(&client, 2, "system.executors WHERE state = 'up' AND partitions = 2").await?;
+        ensure!(count(&client, "t").await? == ROWS);
+        cluster.stop().await
+    });
+}
+
 /// A table of four partitions without a journal.
 async fn fill(client: &Client, table: &str) -> anyhow::Result<()> {
     client.update(&format!("CREATE TABLE {table} (k BIGINT) PARTITION BY (bucket(4, k))")).await?;

@@ -252,3 +252,49 @@ fn a_group_without_members_fails_its_queries_and_an_owner_cannot_join() {
         cluster.stop().await
     });
 }
+
+mod full {
+    use arrow::{array::AsArray, datatypes::Int64Type};
+    use futures::TryStreamExt;
+
+    use super::*;
+    use crate::snapshots::disk_cache::{large_files, long_text};
+
+    #[test]
+    fn a_purge_waits_for_a_member_that_reads_superseded_files() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let store = tempfile::tempdir()?;
+            // Without a spool, a query runs only as fast as its client reads.
+            let builder = ProcessBuilder::default().executors(1).scheduler_flags("--spool-size 0");
+            let mut cluster = builder.partition_wait(PATIENCE).start().await?;
+            let owners = cluster.client(0)?;
+            let group = join(&mut cluster, 1, "--disk-cache 1MiB --segment-cache 0").await?;
+            owners.apply(&format!("runtime: {{state: {{location: 'file://{}'}}}}", store.path().display())).await?;
+            owners.update("CREATE TABLE t (k BIGINT, s VARCHAR) PARTITION BY (bucket(6, k))").await?;
+            owners.update(&format!("INSERT INTO t SELECT value, {} FROM range(30000)", long_text())).await?;
+            let former = large_files(store.path())?;
+            let kept = || anyhow::Ok(large_files(store.path())?.iter().filter(|file| former.contains(file)).count());
+            let mut rows = group.stream("SELECT unnest(range(length(s))) FROM t").await?;
+            let mut batch = rows.try_next().await?;
+
+            // The owner has the files on its disk, so only the member holds their objects.
+            ensure!(owners.update("DELETE FROM t WHERE k < 100").await? == 100);
+            owners.update("OPTIMIZE TABLE t").await?;
+            let refused = owners.update("PURGE HISTORY OF t").await.err().context("files in use were purged")?;
+            ensure!(refused.kind() == ErrorKind::Unavailable && kept()? == 6, "{refused}");
+
+            let (before, mut sum) = (cluster.metric_by_node(FROM_STORE).await?[2], 0);
+            while let Some(values) = batch {
+                sum += values.column(0).as_primitive::<Int64Type>().values().iter().sum::<i64>();
+                batch = rows.try_next().await?;
+            }
+            let read = cluster.metric_by_node(FROM_STORE).await?[2] - before;
+            ensure!(sum == 30_000 * (0..512).sum::<i64>() && read > 1e6, "{sum}, and {read} bytes after the purge");
+
+            owners.update("PURGE HISTORY OF t").await?;
+            ensure!(kept()? == 0 && number(&group, "SELECT count(*) FROM t WHERE s NOT LIKE '%g%'").await? == 29_900);
+            cluster.stop().await
+        });
+    }
+}

@@ -45,7 +45,7 @@ async fn load(client: &Client, table: &str, partitions: i64, options: &str) -> a
     contents(client, table).await
 }
 
-fn large_files(dir: &Path) -> anyhow::Result<Vec<(String, u64)>> {
+pub(super) fn large_files(dir: &Path) -> anyhow::Result<Vec<(String, u64)>> {
     Ok(files(dir)?.into_iter().filter(|(name, bytes)| name.ends_with(".vortex") && *bytes > 1 << 20).collect())
 }
 
