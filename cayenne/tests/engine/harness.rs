@@ -199,6 +199,11 @@ pub fn copy_directory(from: &Path, to: &Path) {
     }
 }
 
+pub fn metastore_format(dir: &Path) -> i64 {
+    let metastore = rusqlite::Connection::open(dir.join("partition.db")).unwrap();
+    metastore.query_row("SELECT value FROM settings WHERE key = 'format'", [], |row| row.get(0)).unwrap()
+}
+
 pub fn data_files(dir: &Path) -> Vec<String> {
     let mut names: Vec<String> = std::fs::read_dir(dir.join("files"))
         .unwrap()

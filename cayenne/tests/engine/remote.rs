@@ -3,6 +3,7 @@
 mod model;
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -205,7 +206,7 @@ async fn a_copy_serves_at_once_and_fetches_each_block_once() {
     let copy = restarted(copy, &cache).await;
     assert_eq!((copy.remote_bytes(), count(&copy, &[0, 1]).await.unwrap()), (0, all));
     assert_eq!(copy.verify().await.unwrap().damaged, []);
-    assert_eq!(std::fs::read_dir(to.path().join("cache")).unwrap().count(), 0);
+    assert_eq!(fs::read_dir(to.path().join("cache")).unwrap().count(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -329,5 +330,48 @@ async fn a_failure_or_crash_at_any_step_loses_nothing() {
             partition.fill(file).await.unwrap();
             assert_eq!((partition.remote_bytes(), partition.verify().await.unwrap().damaged), (0, Vec::new()));
         }
+    }
+}
+
+/// Metastore format 5 with a remote file, and that file's objects, as they were first written.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_stored_fixture_opens() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/remote_files");
+    if !fixture.exists() && std::env::var("ANCHO_UPDATE_GOLDEN").is_ok_and(|value| value == "1") {
+        write_fixture(&fixture).await;
+    }
+    let (home, store) = (TempDir::new().unwrap(), Arc::new(Store::default()));
+    let dir = home.path().join("p");
+    copy_directory(&fixture.join("partition"), &dir);
+    assert_eq!(metastore_format(&dir), 5);
+    let partition = Partition::open(&dir, uncached()).unwrap();
+    let [(file, at)] = <[_; 1]>::try_from(partition.remote_files()).unwrap();
+    assert_eq!(at, folder());
+    let object = |extension: &str| Bytes::from(fs::read(fixture.join(format!("objects/{file}.{extension}"))).unwrap());
+    store.files.lock().unwrap().insert(file, (object("vortex"), object("meta")));
+    partition.set_disk_cache(&store.cache(0));
+    assert_eq!(read(&partition.pin(None).unwrap(), &[0, 1]).await.unwrap(), Vec::from_iter(100..ROWS + 10));
+    assert!(store.read_bytes.load(SeqCst) > 1_000_000);
+
+    // Each key must pass the stored filter, or it would be there twice.
+    put(&partition, WriteMode::Append, &[numbers(50, 300)]).await;
+    partition.fill(file).await.unwrap();
+    assert_eq!(read(&partition.pin(None).unwrap(), &[0, 1]).await.unwrap(), Vec::from_iter(50..ROWS + 10));
+    assert_eq!((partition.remote_bytes(), partition.verify().await.unwrap().damaged.len()), (0, 0));
+}
+
+async fn write_fixture(fixture: &Path) {
+    let dir = TempDir::new().unwrap();
+    let (partition, store) = stored(dir.path(), 1, uncached()).await;
+    put(&partition, WriteMode::Append, &[numbers(ROWS, ROWS + 10)]).await;
+    delete(&partition, |id| id < 100).await;
+    partition.set_disk_cache(&store.cache(0));
+    evict_all(&partition).await;
+    partition.close();
+    fs::create_dir_all(fixture.join("objects")).unwrap();
+    copy_directory(dir.path(), &fixture.join("partition"));
+    for (file, (content, metadata)) in store.files.lock().unwrap().iter() {
+        fs::write(fixture.join(format!("objects/{file}.vortex")), content).unwrap();
+        fs::write(fixture.join(format!("objects/{file}.meta")), metadata).unwrap();
     }
 }

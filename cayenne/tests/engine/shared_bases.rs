@@ -147,11 +147,6 @@ async fn check_files(partition: &Partition, what: &str) {
     assert!(scrub(partition).await.unwrap().is_empty(), "{what}");
 }
 
-fn metastore_format(dir: &Path) -> i64 {
-    let metastore = rusqlite::Connection::open(dir.join("partition.db")).unwrap();
-    metastore.query_row("SELECT value FROM settings WHERE key = 'format'", [], |row| row.get(0)).unwrap()
-}
-
 async fn restart(partition: Partition) -> Partition {
     partition.close();
     reopen(partition.dir(), PartitionOptions::default()).await
