@@ -19,7 +19,9 @@ pub(super) fn check_tidy(partitions: &Path) -> anyhow::Result<()> {
         let dir = partition?.path();
         let there = data_files(&dir)?;
         let metastore = Connection::open_with_flags(dir.join("partition.db"), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-        let mut named = metastore.prepare("SELECT path FROM files EXCEPT SELECT path FROM tail")?;
+        let evicts = metastore.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'remote_files'")?.exists([])?;
+        let remote = if evicts { "EXCEPT SELECT path FROM remote_files" } else { "" };
+        let mut named = metastore.prepare(&format!("SELECT path FROM files EXCEPT SELECT path FROM tail {remote}"))?;
         let named = named.query_map([], |row| row.get(0))?.collect::<Result<BTreeSet<String>, _>>()?;
         let staged: i64 =
             metastore.query_row("SELECT count(*) FROM writes WHERE version IS NULL", [], |row| row.get(0))?;

@@ -1,5 +1,6 @@
 //! Nodes whose disks are full: what operators see, and how they get out of it.
 mod derived_files;
+mod evicted;
 
 use ancho_common::error::ErrorKind;
 use ancho_integration::{Client, client::single_integer, cluster::processes::binary};

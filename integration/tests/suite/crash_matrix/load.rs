@@ -11,7 +11,10 @@ use anyhow::{bail, ensure};
 use futures::future::{join_all, try_join_all};
 use tokio::time::{sleep, timeout};
 
-use crate::changes::{Rows, pairs};
+use crate::{
+    changes::{Rows, pairs},
+    faults::evicted::{PADDED_ROWS, pad},
+};
 
 /// Keys of the table with a primary key.
 const KEYS: i64 = 200;
@@ -33,6 +36,8 @@ pub(super) struct Load {
     name: String,
     /// Rounds that were begun.
     rounds: i64,
+    /// The first round that changes the table with evicted files, if there is one.
+    evicted_from: Option<i64>,
     /// What is left to do of the last round, by table.
     open: Vec<Vec<Vec<(String, String)>>>,
 }
@@ -52,12 +57,29 @@ impl Load {
             let rows = format!("INSERT INTO {table} SELECT value, 0 FROM generate_series(1, {ROWS}) AS g(value)");
             ensure!(client.update(&rows).await? == ROWS);
         }
-        let mut load = Self { client, name: name.to_owned(), rounds: 0, open: Vec::new() };
+        let mut load = Self { client, name: name.to_owned(), rounds: 0, evicted_from: None, open: Vec::new() };
         // Partitions that never held rows would move away from an executor that is down.
         load.round().await?;
         load.finish().await?;
         load.check().await?;
         Ok(load)
+    }
+
+    /// Adds table `f`, whose rows are in evicted files. Each further round updates, deletes and upserts one of them.
+    pub(super) async fn add_evicted_table(&mut self) -> anyhow::Result<()> {
+        self.client.update("CREATE TABLE f (k BIGINT PRIMARY KEY, v BIGINT) PARTITION BY (bucket(3, k))").await?;
+        self.evicted_from = Some(self.rounds);
+        pad(&self.client, "f", "n, 0").await
+    }
+
+    /// What a round does to table `f`.
+    fn evicted_script(round: i64) -> Script {
+        let [updated, deleted, upserted] = [0, 1, 2].map(|n| (3 * round + n) % PADDED_ROWS);
+        vec![
+            vec![format!("UPDATE f SET v = v + 1 WHERE k + 0 = {updated}")],
+            vec![format!("DELETE FROM f WHERE k = {deleted}")],
+            vec![format!("INSERT INTO f (k, v) VALUES ({upserted}, 1) ON CONFLICT (k) DO UPDATE SET v = f.v + 1")],
+        ]
     }
 
     /// Begins a round: appends, upserts with deletes by key, updates of other rows beside an insert, two updates of the same rows, and a
@@ -87,13 +109,25 @@ impl Load {
         let appended = (0..done).flat_map(|r| (r * 100..r * 100 + 100).map(move |k| row(k, r)));
         let keyed = (1..=KEYS).filter(|k| k % 10 != last % 10).map(|k| row(k, last));
         let updated = (1..=ROWS).map(|k| row(k, done)).chain((0..done).map(|r| row(1_000 + r, r)));
-        BTreeMap::from([
+        let evicted = self.evicted_from.map(|first| {
+            let changes = |k: i64| (first..done).filter(|round| 3 * round % PADDED_ROWS == k - k % 3).count() as i64;
+            (
+                "f",
+                (0..PADDED_ROWS)
+                    .filter(|k| k % 3 != 1 || changes(*k) == 0)
+                    .map(|k| row(k, changes(k)))
+                    .collect::<Rows>(),
+            )
+        });
+        let mut tables = BTreeMap::from([
             ("a", appended.collect()),
             ("b", keyed.filter(|_| done > 0).collect()),
             ("c", updated.collect()),
             ("d", (1..=ROWS).map(|k| row(k, 2 * done)).collect()),
             ("e", (1..=50).filter(|_| done > 0).map(|k| row(k, last)).collect()),
-        ])
+        ]);
+        tables.extend(evicted);
+        tables
     }
 
     /// Runs a round. What fails stays open, and so does all that comes after it in its table.
@@ -108,7 +142,8 @@ impl Load {
             };
             script.into_iter().enumerate().map(|(at, statements)| step(at, statements)).collect()
         };
-        self.open = Self::scripts(round).into_iter().enumerate().map(|(table, script)| named(table, script)).collect();
+        let scripts = Self::scripts(round).into_iter().chain(self.evicted_from.map(|_| Self::evicted_script(round)));
+        self.open = scripts.enumerate().map(|(table, script)| named(table, script)).collect();
         self.go_on(false).await
     }
 

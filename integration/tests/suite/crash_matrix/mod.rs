@@ -52,9 +52,12 @@ const ROUNDS: usize = 25;
 const VICTIM: usize = 0;
 const VARIABLE: &str = "ANCHO_FAILPOINT";
 
+fn nodes() -> ProcessBuilder {
+    ProcessBuilder::default().executors(2).partition_wait(Duration::from_secs(2)).session_ttl(Duration::from_secs(3))
+}
+
 async fn start() -> anyhow::Result<Processes> {
-    let ttl = Duration::from_secs(3);
-    ProcessBuilder::default().executors(2).partition_wait(Duration::from_secs(2)).session_ttl(ttl).start().await
+    nodes().start().await
 }
 
 /// The failpoints of one shard. Each step is passed some times before it counts.
@@ -128,23 +131,27 @@ fn killed(shard: usize) {
         let mut cluster = start().await?;
         let mut load = Load::start(cluster.client(0)?, "kill").await?;
         for failpoint in failpoints(gate::pick(&QUICK_STEPS[..], &STEPS[..]), "kill", shard) {
-            arm(&mut cluster, &failpoint).await?;
-            for _ in 0..ROUNDS {
-                load.advance().await.with_context(|| failpoint.clone())?;
-                if cluster.executor_ended(VICTIM)? {
-                    break;
-                }
-            }
-            let died = wait_dead(&mut cluster, Duration::from_secs(5));
-            died.await.with_context(|| format!("{failpoint} is never met"))?;
-            start_unarmed(&mut cluster)?;
-            recover(&mut cluster, &mut load).await.with_context(|| failpoint.clone())?;
+            kill_at(&mut cluster, &mut load, &failpoint).await?;
         }
         if shard == SHARDS - 1 {
             killed_while_it_clears_up(&mut cluster, &mut load).await?;
         }
         cluster.stop().await
     });
+}
+
+/// Runs the load until the victim dies at a failpoint, and checks everything once it is back.
+async fn kill_at(cluster: &mut Processes, load: &mut Load, failpoint: &str) -> anyhow::Result<()> {
+    arm(cluster, failpoint).await?;
+    for _ in 0..ROUNDS {
+        load.advance().await.with_context(|| failpoint.to_owned())?;
+        if cluster.executor_ended(VICTIM)? {
+            break;
+        }
+    }
+    wait_dead(cluster, Duration::from_secs(5)).await.with_context(|| format!("{failpoint} is never met"))?;
+    start_unarmed(cluster)?;
+    recover(cluster, load).await.with_context(|| failpoint.to_owned())
 }
 
 /// What an unfinished write left behind is removed at the start, which dies at it.

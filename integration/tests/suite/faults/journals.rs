@@ -9,35 +9,46 @@ use ancho_integration::{
 };
 use anyhow::ensure;
 
-use super::{check_on_short_paths, cluster_of, ledger::Ledger, lose, spoil_files};
+use super::{
+    check_on_short_paths, cluster_of, drain_primary, evicted::Files, ledger::Ledger, lose, spoil_files, wait_drained,
+};
 
 #[test]
 fn every_acknowledged_write_comes_back_from_s3() {
-    run(async {
-        let _turn = turns::shared().await?;
-        let server = S3Server::start().await?;
-        let mut cluster = cluster_of(2).s3(&server, &server.endpoint()).start().await?;
-        let clients = [cluster.client(0)?];
-        clients[0]
-            .apply(&format!("runtime:\n  state:\n    location: s3://{}/state\ndatasets: []\n", S3Server::BUCKET))
-            .await?;
-        let mut keyed = Ledger::start(&clients, "keyed", "PRIMARY KEY", "replicas = 1", false).await?;
-        let mut plain = Ledger::start(&clients, "plain", "", "replicas = 1", false).await?;
-        let promised = clients[0].query("SELECT DISTINCT durability FROM system.tables").await?;
-        ensure!(first_column(&promised)? == ["object_store"], "the default where there is a store");
-        keyed.advance(12).await?;
+    run(lose_all_executors(Files::Local));
+}
 
-        lose(&mut cluster, 0)?;
-        keyed.advance(6).await?;
-        plain.advance(2).await?;
-        clients[0].update("ALTER TABLE plain ADD COLUMN more INT").await?;
-        lose(&mut cluster, 1)?;
-        cluster.start_executor(0)?;
-        plain.advance(4).await?;
-        check_on_short_paths(&cluster, &mut keyed).await?;
-        plain.check().await?;
-        cluster.stop().await
-    });
+async fn lose_all_executors(files: Files) -> anyhow::Result<()> {
+    let _turn = turns::shared().await?;
+    let server = S3Server::start().await?;
+    let mut cluster = files.configure(cluster_of(2)).s3(&server, &server.endpoint()).start().await?;
+    let clients = [cluster.client(0)?];
+    clients[0]
+        .apply(&format!("runtime:\n  state:\n    location: s3://{}/state\ndatasets: []\n", S3Server::BUCKET))
+        .await?;
+    let mut keyed = Ledger::start_with(files, &clients, "keyed", "PRIMARY KEY", "replicas = 1", false).await?;
+    let mut plain = Ledger::start_with(files, &clients, "plain", "", "replicas = 1", false).await?;
+    let promised = clients[0].query("SELECT DISTINCT durability FROM system.tables").await?;
+    ensure!(first_column(&promised)? == ["object_store"], "the default where there is a store");
+    keyed.advance(12).await?;
+
+    lose(&mut cluster, 0)?;
+    keyed.advance(6).await?;
+    plain.advance(2).await?;
+    clients[0].update("ALTER TABLE plain ADD COLUMN more INT").await?;
+    lose(&mut cluster, 1)?;
+    cluster.start_executor(0)?;
+    plain.advance(4).await?;
+    if files == Files::Evicted {
+        cluster.start_executor(1)?;
+        cluster.wait_executors_ready().await?;
+        wait_drained(&clients[0], &drain_primary(&clients[0]).await?).await?;
+    }
+    check_on_short_paths(&cluster, &mut keyed).await?;
+    plain.check().await?;
+    keyed.check_evicted(&cluster).await?;
+    plain.check_evicted(&cluster).await?;
+    cluster.stop().await
 }
 
 #[test]
@@ -84,4 +95,13 @@ fn the_promise_covers_former_rows_and_is_not_made_without_the_store() {
         ensure!(sum().await? == 50_000_000);
         cluster.stop().await
     });
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn evicted_files_come_back_from_s3_and_move() {
+        run(lose_all_executors(Files::Evicted));
+    }
 }

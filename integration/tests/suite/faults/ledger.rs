@@ -13,6 +13,7 @@ use ancho_common::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{Failure, sorted_rows},
+    cluster::processes::Processes,
 };
 use anyhow::{Context, ensure};
 use futures::future::join_all;
@@ -21,9 +22,14 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::model::{RANGE, Read, Rows, Step, Write, first_match};
+use super::{
+    evicted::{Files, PADDED_ROWS, check_padding, pad},
+    model::{PADDED, RANGE, Read, Rows, Step, Write, first_match},
+};
 
 const WRITERS: i64 = 2;
+/// The padded rows that belong to no writer. Their keys follow the writers', and their value is 0.
+const UNCHANGED: i64 = PADDED_ROWS - WRITERS * (PADDED.end - PADDED.start);
 /// Each statement ends within this, and writers get on within this when a fault is over.
 const PATIENCE: Duration = Duration::from_secs(90);
 
@@ -38,6 +44,7 @@ struct Shared {
     clients: Vec<Client>,
     /// Statements may fail with errors that invite another try.
     may_fail: bool,
+    files: Files,
     /// Steps of each writer.
     acknowledged: [AtomicI64; WRITERS as usize],
     /// Those that a reader has seen, which may be one more.
@@ -57,17 +64,36 @@ impl Ledger {
         options: &str,
         may_fail: bool,
     ) -> anyhow::Result<Self> {
+        Self::start_with(Files::Local, clients, table, key, options, may_fail).await
+    }
+
+    /// The same. With evicted files, each writer begins with rows in them.
+    pub(super) async fn start_with(
+        files: Files,
+        clients: &[Client],
+        table: &str,
+        key: &str,
+        options: &str,
+        may_fail: bool,
+    ) -> anyhow::Result<Self> {
         // Files are rewritten all the time, so that replicas and journals have to follow.
         let indexes = if key.is_empty() { "k, v" } else { "v" };
         let options = format!("cayenne_compaction_trigger_files = 3, indexes = '{indexes}', {options}");
         let create =
             format!("CREATE TABLE {table} (k BIGINT {key}, v BIGINT) WITH ({options}) PARTITION BY (bucket(3, k))");
         clients[0].update(&create).await?;
+        if files == Files::Evicted {
+            let owned = format!("n < {}", PADDED_ROWS - UNCHANGED);
+            let own_key = format!("n % {WRITERS} * {RANGE} + {} + n / {WRITERS}", PADDED.start);
+            let key = format!("CASE WHEN {owned} THEN {own_key} ELSE {WRITERS} * {RANGE} + n END");
+            pad(&clients[0], table, &format!("{key}, CASE WHEN {owned} THEN 1 ELSE 0 END")).await?;
+        }
         let (table, clients) = (table.to_owned(), clients.to_vec());
         let shared = Arc::new(Shared {
             table,
             clients,
             may_fail,
+            files,
             acknowledged: Default::default(),
             seen: Default::default(),
             over: false.into(),
@@ -129,6 +155,14 @@ impl Ledger {
         }
         self.shared.look_up(0, 0).await??;
         Ok(())
+    }
+
+    /// If it began with evicted files: it still has such, and they are read from the store.
+    pub(super) async fn check_evicted(&self, cluster: &Processes) -> anyhow::Result<()> {
+        match self.shared.files {
+            Files::Local => Ok(()),
+            Files::Evicted => check_padding(cluster, &self.shared.clients[0], &self.shared.table, UNCHANGED).await,
+        }
     }
 }
 
@@ -226,15 +260,20 @@ impl Shared {
             Err(failure) => return Ok(Err(failure)),
         };
         let after = self.steps();
-        let mut found = vec![Rows::new(); WRITERS as usize];
+        let mut found = vec![Rows::new(); WRITERS as usize + 1];
         for row in sorted_rows(&answer)? {
             let (k, v): (i64, i64) = (row[0].parse()?, row[1].parse()?);
             let own = found.get_mut(usize::try_from(k / RANGE)?).with_context(|| format!("{sql} finds {k}"))?;
             ensure!(own.insert(k % RANGE, v).is_none(), "{sql} finds {k} twice");
         }
+        let (unchanged, is_padded) = (found.pop().unwrap_or_default(), self.files == Files::Evicted);
+        let expected = if is_padded && matches!(read, Read::All) { UNCHANGED as usize } else { 0 };
+        let is_whole = unchanged.len() == expected && unchanged.values().all(|v| *v == 0);
+        ensure!(is_whole, "{sql} finds these rows of no writer: {unchanged:?}");
+        let initial: Rows = PADDED.filter(|_| is_padded).map(|k| (k, 1)).collect();
         for (writer, rows) in found.iter().enumerate() {
             let (least, most) = (before[writer].max(self.seen[writer].load(SeqCst)), after[writer] + under_way);
-            let steps = first_match(read, i64::try_from(writer)?, rows, least, most);
+            let steps = first_match(read, i64::try_from(writer)?, &initial, rows, least, most);
             let steps =
                 steps.with_context(|| format!("{sql}: writer {writer} had no {rows:?} in steps {least} to {most}"))?;
             self.seen[writer].fetch_max(steps, SeqCst);

@@ -3,6 +3,7 @@
 mod aggregates;
 mod catch_up;
 mod cold;
+pub(crate) mod evicted;
 mod histories;
 mod index_joins;
 mod journals;

@@ -1,5 +1,5 @@
 //! The steps of a ledger's writers and its reads, and which answers they allow.
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 
@@ -12,6 +12,9 @@ const SINGLES: i64 = 3;
 
 /// A writer's values, by keys counted from its first.
 pub(super) type Rows = BTreeMap<i64, i64>;
+
+/// The rows that a writer has in large files before its first step. Its updates and deletes meet some of them.
+pub(super) const PADDED: Range<i64> = 900_000..900_020;
 
 /// What a step does, to keys counted from the writer's first.
 pub(super) enum Step {
@@ -165,9 +168,17 @@ impl Read {
     }
 }
 
-/// The fewest whole steps of a writer, from `least` to `most`, after which `read` finds `found` of its rows.
-pub(super) fn first_match(read: &Read, writer: i64, found: &Rows, least: i64, most: i64) -> Option<i64> {
-    let mut rows = Rows::new();
+/// The fewest whole steps of a writer, from `least` to `most`, after which `read` finds `found` of its rows. It began with
+/// `initial`.
+pub(super) fn first_match(
+    read: &Read,
+    writer: i64,
+    initial: &Rows,
+    found: &Rows,
+    least: i64,
+    most: i64,
+) -> Option<i64> {
+    let mut rows = initial.clone();
     (0..least).for_each(|n| Step::number(n).apply(&mut rows));
     for steps in least..=most {
         let mut expected = read.of(writer, &rows);
@@ -194,7 +205,7 @@ fn stale_early_and_torn_answers_match_no_step() {
         (0..steps).for_each(|n| Step::number(n).apply(&mut rows));
         rows
     };
-    let judge = |rows: &Rows, least, most| first_match(&Read::All, 0, rows, least, most);
+    let judge = |rows: &Rows, least, most| first_match(&Read::All, 0, &Rows::new(), rows, least, most);
     assert_eq!(judge(&after(5), 4, 5), Some(5));
     assert_eq!(judge(&after(4), 5, 6), None, "stale");
     assert_eq!(judge(&after(5), 3, 4), None, "early");
@@ -207,5 +218,9 @@ fn stale_early_and_torn_answers_match_no_step() {
     assert_eq!(judge(&without_last(7), 6, 7), Some(6), "concurrent ones are not");
     assert_eq!(judge(&without_last(7), 7, 8), None, "an acknowledged one is lost");
     assert_eq!(judge(&after(7), 6, 7), Some(7));
-    assert_eq!(first_match(&Read::Keys(vec![RANGE]), 1, &Rows::new(), 1, 2), None, "a look-up misses its row");
+    assert_eq!(
+        first_match(&Read::Keys(vec![RANGE]), 1, &Rows::new(), &Rows::new(), 1, 2),
+        None,
+        "a look-up misses its row"
+    );
 }

@@ -5,41 +5,54 @@ use ancho_common::error::ErrorKind;
 use ancho_integration::{client::single_integer, gate, run, turns, wait_until};
 use anyhow::ensure;
 
-use super::{check_on_short_paths, cluster_of, delete, ledger::Ledger, lose, spoil_files, wait_whole};
+use super::{
+    check_on_short_paths, cluster_of, delete,
+    evicted::{Files, store_in},
+    ledger::Ledger,
+    lose, spoil_files, wait_whole,
+};
 
 #[test]
 fn disks_are_lost_one_after_the_other_and_no_statement_fails() {
-    run(async {
-        let _turn = turns::shared().await?;
-        let mut cluster = cluster_of(3).start().await?;
-        let clients = [cluster.client(0)?];
-        let mut keyed = Ledger::start(&clients, "keyed", "PRIMARY KEY", "replicas = 2", false).await?;
-        let mut plain = Ledger::start(&clients, "plain", "", "replicas = 2", false).await?;
-        keyed.advance(6).await?;
+    run(lose_disks(Files::Local));
+}
 
-        // Under the running process, which finds out and ends.
-        delete(cluster.executor_dir(0))?;
-        wait_until("the executor ends", Duration::from_secs(30), || {
-            std::future::ready(cluster.executor_ended(0).map(|ended| ended.then_some(())))
-        })
-        .await?;
+async fn lose_disks(files: Files) -> anyhow::Result<()> {
+    let _turn = turns::shared().await?;
+    let store = tempfile::tempdir()?;
+    let mut cluster = files.configure(cluster_of(3)).start().await?;
+    let clients = [cluster.client(0)?];
+    if files == Files::Evicted {
+        store_in(&clients[0], store.path()).await?;
+    }
+    let mut keyed = Ledger::start_with(files, &clients, "keyed", "PRIMARY KEY", "replicas = 2", false).await?;
+    let mut plain = Ledger::start_with(files, &clients, "plain", "", "replicas = 2", false).await?;
+    keyed.advance(6).await?;
+
+    // Under the running process, which finds out and ends.
+    delete(cluster.executor_dir(0))?;
+    wait_until("the executor ends", Duration::from_secs(30), || {
+        std::future::ready(cluster.executor_ended(0).map(|ended| ended.then_some(())))
+    })
+    .await?;
+    keyed.advance(4).await?;
+    wait_whole(&clients[0]).await?;
+    clients[0].update("ALTER TABLE plain ADD COLUMN more INT").await?;
+
+    // At the end of a full run no copy is one of the first.
+    for executor in 1..=gate::pick(1, 2) {
+        cluster.start_executor(executor - 1)?;
+        lose(&mut cluster, executor)?;
         keyed.advance(4).await?;
+        plain.advance(2).await?;
         wait_whole(&clients[0]).await?;
-        clients[0].update("ALTER TABLE plain ADD COLUMN more INT").await?;
-
-        // At the end of a full run no copy is one of the first.
-        for executor in 1..=gate::pick(1, 2) {
-            cluster.start_executor(executor - 1)?;
-            lose(&mut cluster, executor)?;
-            keyed.advance(4).await?;
-            plain.advance(2).await?;
-            wait_whole(&clients[0]).await?;
-        }
-        check_on_short_paths(&cluster, &mut keyed).await?;
-        plain.check().await?;
-        ensure!(cluster.metric("ancho_executor_replicated_bytes_total").await? > 0.0);
-        cluster.stop().await
-    });
+    }
+    check_on_short_paths(&cluster, &mut keyed).await?;
+    plain.check().await?;
+    keyed.check_evicted(&cluster).await?;
+    plain.check_evicted(&cluster).await?;
+    ensure!(cluster.metric("ancho_executor_replicated_bytes_total").await? > 0.0);
+    cluster.stop().await
 }
 
 #[test]
@@ -107,4 +120,13 @@ fn a_promise_of_two_copies_is_kept_or_the_write_is_refused() {
         ensure!(sum().await? == 50_000_001);
         cluster.stop().await
     });
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn disks_with_evicted_files_are_lost_and_no_statement_fails() {
+        run(lose_disks(Files::Evicted));
+    }
 }

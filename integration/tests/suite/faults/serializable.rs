@@ -11,7 +11,7 @@ use ancho_integration::{
     client::single_integer,
     cluster::processes::Processes,
     gate,
-    history::cycles::{Committed, anomaly},
+    history::cycles::{Committed, Write, anomaly},
     run, turns, wait_until,
 };
 use anyhow::ensure;
@@ -19,11 +19,17 @@ use futures::future::{join, try_join_all};
 use rand::{SeedableRng, rngs::StdRng};
 use tokio::time::{sleep, timeout};
 
-use super::{cluster_of, wait_whole};
+use super::{
+    cluster_of,
+    evicted::{Files, PADDED_ROWS, check_padding, pad, store_in},
+    wait_whole,
+};
 use crate::transactions::random::Workload;
 
 const CLIENTS: usize = 4;
 const CALL_LIMIT: Duration = Duration::from_secs(20);
+/// The padded rows that are in the groups which transactions read and change.
+const CONTENDED: u64 = 8;
 
 struct Load {
     workload: Workload,
@@ -104,32 +110,56 @@ async fn trouble(cluster: &mut Processes, load: &Load) -> anyhow::Result<()> {
 
 #[test]
 fn histories_have_no_dependency_cycle() {
-    run(async {
-        let _turn = turns::alone().await?;
-        let mut cluster = cluster_of(3).schedulers(3).start().await?;
-        let clients = (0..3).map(|n| cluster.client(n)).collect::<anyhow::Result<Vec<_>>>()?;
-        let layout = "WITH (replicas = 2) PARTITION BY (bucket(3, k))";
-        let (workload, created) = Workload::create(&clients[0], "t", "PRIMARY KEY", layout).await?;
-        let load = Load { workload, clients, committed: 0.into(), overlapping: 0.into(), stop: false.into() };
-        let workers: Vec<_> = (0..CLIENTS).map(|index| work(&load, index)).collect();
-        let troubled = async {
-            let outcome = trouble(&mut cluster, &load).await;
-            load.stop.store(true, Ordering::Relaxed);
-            outcome
-        };
-        let (histories, troubled) = join(try_join_all(workers), troubled).await;
-        troubled?;
+    run(check_history(Files::Local));
+}
 
-        let (client, mut history) = (&load.clients[0], vec![created]);
-        for transaction in histories?.concat() {
-            let sql = format!("SELECT count(*) FROM system.writes WHERE request_id = '{}'", request(&transaction));
-            if transaction.ended < u64::MAX || single_integer(&client.query(&sql).await?)? == 1 {
-                history.push(transaction);
-            }
+async fn check_history(files: Files) -> anyhow::Result<()> {
+    let _turn = turns::alone().await?;
+    let store = tempfile::tempdir()?;
+    let mut cluster = files.configure(cluster_of(3)).schedulers(3).start().await?;
+    let clients = (0..3).map(|n| cluster.client(n)).collect::<anyhow::Result<Vec<_>>>()?;
+    let layout = "WITH (replicas = 2) PARTITION BY (bucket(3, k))";
+    if files == Files::Evicted {
+        store_in(&clients[0], store.path()).await?;
+    }
+    let (workload, mut created) = Workload::create(&clients[0], "t", "PRIMARY KEY", layout).await?;
+    if files == Files::Evicted {
+        pad(&clients[0], "t", &format!("1000000 + n, CASE WHEN n < {CONTENDED} THEN n % 4 ELSE 99 END, 1")).await?;
+        let padded =
+            |n: u64| Write { key: 1_000_000 + n, version: 1, group: Some(if n < CONTENDED { n % 4 } else { 99 }) };
+        created.writes.extend((0..PADDED_ROWS as u64).map(padded));
+    }
+    let load = Load { workload, clients, committed: 0.into(), overlapping: 0.into(), stop: false.into() };
+    let workers: Vec<_> = (0..CLIENTS).map(|index| work(&load, index)).collect();
+    let troubled = async {
+        let outcome = trouble(&mut cluster, &load).await;
+        load.stop.store(true, Ordering::Relaxed);
+        outcome
+    };
+    let (histories, troubled) = join(try_join_all(workers), troubled).await;
+    troubled?;
+
+    let (client, mut history) = (&load.clients[0], vec![created]);
+    for transaction in histories?.concat() {
+        let sql = format!("SELECT count(*) FROM system.writes WHERE request_id = '{}'", request(&transaction));
+        if transaction.ended < u64::MAX || single_integer(&client.query(&sql).await?)? == 1 {
+            history.push(transaction);
         }
-        history.push(load.workload.last_read(client).await?);
-        let found = anomaly(&history);
-        ensure!(found.is_none(), "{found:?} in {history:?}");
-        cluster.stop().await
-    });
+    }
+    history.push(load.workload.last_read(client).await?);
+    let found = anomaly(&history);
+    ensure!(found.is_none(), "{found:?} in {history:?}");
+    if files == Files::Evicted {
+        check_padding(&cluster, client, "t", PADDED_ROWS - CONTENDED as i64).await?;
+    }
+    cluster.stop().await
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn histories_on_evicted_files_have_no_dependency_cycle() {
+        run(check_history(Files::Evicted));
+    }
 }

@@ -23,7 +23,7 @@ use futures::future::try_join_all;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{check_on_short_paths, cluster_of, delete, ledger::Ledger, wait_whole};
+use super::{check_on_short_paths, cluster_of, delete, evicted::Files, ledger::Ledger, wait_whole};
 
 /// Schedulers, and executors.
 const EACH: usize = 3;
@@ -86,6 +86,19 @@ const SERIES: [Fault; 21] = [
 
 /// The sample of a quick run. Stores, snapshots, executors and membership have quick tests of their own.
 const QUICK: [Fault; 3] = [Fault::KillLeader, Fault::ClockJump(3600), Fault::Link(Link::IsolateExecutor)];
+
+/// The sample for evicted files: what takes an executor, its disk or the store away.
+const EVICTED: [Fault; 8] = [
+    Fault::KillLeader,
+    Fault::Store(StoreFault::HalvesUploads),
+    Fault::CorruptNewestSnapshot,
+    Fault::Store(StoreFault::Down),
+    Fault::Link(Link::IsolateExecutor),
+    // Longer than a request may take.
+    Fault::Store(StoreFault::Slow(Duration::from_secs(600))),
+    Fault::WipeUnderOldName,
+    Fault::KillAllExecutors,
+];
 
 impl Link {
     /// Of hosts.
@@ -224,9 +237,10 @@ async fn publish(client: &Client) -> anyhow::Result<i64> {
     .await
 }
 
-fn series() -> anyhow::Result<Vec<Fault>> {
+fn series(files: Files) -> anyhow::Result<Vec<Fault>> {
     let mut series = match std::env::var("ANCHO_FAULT_ROUNDS") {
         Ok(rounds) => SERIES.repeat(rounds.parse()?),
+        Err(_) if files == Files::Evicted => EVICTED.to_vec(),
         Err(_) => gate::pick(QUICK.to_vec(), SERIES.to_vec()),
     };
     if let Ok(names) = std::env::var("ANCHO_FAULT_ONLY") {
@@ -238,41 +252,56 @@ fn series() -> anyhow::Result<Vec<Fault>> {
 
 #[test]
 fn no_fault_costs_a_write_or_makes_a_read_wrong() {
-    run(async {
-        let _turn = turns::alone().await?;
-        let network = Arc::new(Network::new(2 * EACH));
-        let server = S3Server::start().await?;
-        let reached = network.outside();
-        let store = StoreProxy::start_at(reached, &server.address()).await?;
-        let builder =
-            cluster_of(EACH).s3(&server, &store.endpoint()).own_clocks()?.env("NO_PROXY", &reached.to_string());
-        let mut cluster = builder.secure().schedulers(EACH).network(Some(Arc::clone(&network))).start().await?;
-        let clients = (0..EACH).map(|scheduler| cluster.client(scheduler)).collect::<anyhow::Result<Vec<_>>>()?;
-        let stored = format!("durability = 'object_store', snapshots_location = 's3://{}/faults'", S3Server::BUCKET);
-        let stored = format!("{stored}, snapshots = 'enabled', snapshots_trigger_threshold = '3s'");
-        let mut ledgers = [
-            Ledger::start(&clients, "replicated", "PRIMARY KEY", "replicas = 3", true).await?,
-            Ledger::start(&clients, "journaled", "", &stored, true).await?,
-        ];
-        ledgers[0].advance(4).await?;
-        for (number, fault) in series()?.into_iter().enumerate() {
-            let begun = Instant::now();
-            fault.strike(&mut cluster, &network, (&server, &store), (number + number / SERIES.len()) % EACH).await?;
-            Ledger::advance_all(&mut ledgers, 2).await.with_context(|| format!("after {fault:?}"))?;
-            wait_whole(&clients[0]).await.with_context(|| format!("after {fault:?}"))?;
-            println!("{fault:?}: whole again after {:.1?}", begun.elapsed());
-        }
-        for ledger in &mut ledgers {
-            check_on_short_paths(&cluster, ledger).await?;
-        }
-        // No publisher has written over its successor, and what was published last holds every write.
-        publish(&clients[0]).await?;
-        let listed = head(&server).await?.snapshots;
-        ensure!(listed.is_sorted_by(|a, b| a.epoch < b.epoch && a.table_version <= b.table_version), "{listed:?}");
-        clients[0]
-            .update(&format!("RESTORE TABLE journaled FROM SNAPSHOT '{}'", listed.last().context("a snapshot")?.id))
-            .await?;
-        ledgers[1].check().await?;
-        cluster.stop().await
-    });
+    run(strike_all(Files::Local));
+}
+
+async fn strike_all(files: Files) -> anyhow::Result<()> {
+    let _turn = turns::alone().await?;
+    let network = Arc::new(Network::new(2 * EACH));
+    let server = S3Server::start().await?;
+    let reached = network.outside();
+    let store = StoreProxy::start_at(reached, &server.address()).await?;
+    let builder = cluster_of(EACH).s3(&server, &store.endpoint()).own_clocks()?.env("NO_PROXY", &reached.to_string());
+    let builder = if files == Files::Evicted { files.configure(builder).env("AWS_TIMEOUT", "10s") } else { builder };
+    let mut cluster = builder.secure().schedulers(EACH).network(Some(Arc::clone(&network))).start().await?;
+    let clients = (0..EACH).map(|scheduler| cluster.client(scheduler)).collect::<anyhow::Result<Vec<_>>>()?;
+    let stored = format!("durability = 'object_store', snapshots_location = 's3://{}/faults'", S3Server::BUCKET);
+    let stored = format!("{stored}, snapshots = 'enabled', snapshots_trigger_threshold = '3s'");
+    if files == Files::Evicted {
+        clients[0].apply(&format!("runtime: {{state: {{location: 's3://{}/state'}}}}", S3Server::BUCKET)).await?;
+    }
+    let mut ledgers = [
+        Ledger::start_with(files, &clients, "replicated", "PRIMARY KEY", "replicas = 3", true).await?,
+        Ledger::start_with(files, &clients, "journaled", "", &stored, true).await?,
+    ];
+    ledgers[0].advance(4).await?;
+    for (number, fault) in series(files)?.into_iter().enumerate() {
+        let begun = Instant::now();
+        fault.strike(&mut cluster, &network, (&server, &store), (number + number / SERIES.len()) % EACH).await?;
+        Ledger::advance_all(&mut ledgers, 2).await.with_context(|| format!("after {fault:?}"))?;
+        wait_whole(&clients[0]).await.with_context(|| format!("after {fault:?}"))?;
+        println!("{fault:?}: whole again after {:.1?}", begun.elapsed());
+    }
+    for ledger in &mut ledgers {
+        check_on_short_paths(&cluster, ledger).await?;
+        ledger.check_evicted(&cluster).await?;
+    }
+    // No publisher has written over its successor, and what was published last holds every write.
+    publish(&clients[0]).await?;
+    let listed = head(&server).await?.snapshots;
+    ensure!(listed.is_sorted_by(|a, b| a.epoch < b.epoch && a.table_version <= b.table_version), "{listed:?}");
+    clients[0]
+        .update(&format!("RESTORE TABLE journaled FROM SNAPSHOT '{}'", listed.last().context("a snapshot")?.id))
+        .await?;
+    ledgers[1].check().await?;
+    cluster.stop().await
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn no_fault_costs_a_row_of_an_evicted_file() {
+        run(strike_all(Files::Evicted));
+    }
 }

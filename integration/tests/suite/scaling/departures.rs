@@ -101,7 +101,8 @@ fn an_executor_that_owns_nothing_is_forgotten_after_ten_minutes_down() {
         client.action("ancho.drain", r#"{"executor":"executor-2"}"#).await?;
         wait_for(&client, 1, "system.executors WHERE partitions = 0").await?;
         wait_for(&client, 0, "system.moves").await?;
-        let empty = first_column(&client.query("SELECT executor_id FROM system.executors WHERE partitions = 0").await?)?;
+        let empty =
+            first_column(&client.query("SELECT executor_id FROM system.executors WHERE partitions = 0").await?)?;
         cluster.kill_executor(0).and(cluster.kill_executor(1))?;
         wait_for(&client, 2, "system.executors WHERE state = 'down'").await?;
 

@@ -78,7 +78,7 @@ impl Workload {
                 Write { key, version, group: Some(group) },
             ),
             _ => (
-                format!("INSERT INTO {table} VALUES ({number}, {group}, 1)"),
+                format!("INSERT INTO {table} (k, g, version) VALUES ({number}, {group}, 1)"),
                 Write { key: number, version: 1, group: Some(group) },
             ),
         };

@@ -1,5 +1,5 @@
 //! Seeded histories of writes, sweeps, losses and moves on a table whose large files are only in the store. The store fails
-//! at a random moment of each step. `ANCHO_EVICTION_SEED` picks another seed.
+//! at a random moment of each step, or hangs from its start. `ANCHO_EVICTION_SEED` picks another seed.
 use std::{collections::BTreeMap, time::Duration};
 
 use ancho_integration::client::{Failure, first_column, sorted_rows};
@@ -8,8 +8,9 @@ use tokio::time::sleep;
 
 use super::*;
 
-const FAULTS: [Fault; 4] =
-    [Fault::Down, Fault::Answers(503), Fault::Slow(Duration::from_secs(3)), Fault::HalvesUploads];
+const FAILURES: [Fault; 3] = [Fault::Down, Fault::Answers(503), Fault::HalvesUploads];
+/// The requests that meet it are never answered, also after it has ended.
+const HANG: Fault = Fault::Slow(Duration::from_secs(3600));
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
@@ -110,14 +111,14 @@ impl History {
     }
 }
 
-async fn history(seed: u64, key: &str, replicas: usize) -> anyhow::Result<()> {
+async fn history(seed: u64, key: &str, replicas: usize, faults: &[Fault]) -> anyhow::Result<()> {
     use Step::{Delete, Drain, Insert, Kill, Optimize, Purge, Snapshot, Stop, Update, Wipe};
     let _turn = turns::shared().await?;
     let seed = std::env::var("ANCHO_EVICTION_SEED").map_or(Ok(seed), |seed| seed.parse())?;
     let (server, mut random) = (S3Server::start().await?, StdRng::seed_from_u64(seed));
     let proxy = StoreProxy::start(&server.address()).await?;
     let builder = ProcessBuilder::default().executors(replicas + 1).s3(&server, &proxy.endpoint());
-    let builder = builder.executor_flags("--disk-cache 1MiB --segment-cache 0");
+    let builder = builder.executor_flags("--disk-cache 1MiB --segment-cache 0").env("AWS_TIMEOUT", "5s");
     let (cluster, client) = start(builder, &format!("s3://{}/state", S3Server::BUCKET)).await?;
     let columns = format!("(k BIGINT {key}, v BIGINT, s VARCHAR)");
     client
@@ -131,13 +132,20 @@ async fn history(seed: u64, key: &str, replicas: usize) -> anyhow::Result<()> {
     let mut steps = [Insert, Update, Update, Delete, Delete, Optimize, Snapshot, Purge, Kill, Wipe, Wipe, Stop, Drain];
     steps.shuffle(&mut random);
     for (number, step) in (1..).zip(steps) {
-        let (fault, executor) = (FAULTS[random.random_range(0..FAULTS.len())], random.random_range(0..=replicas));
-        let delay = Duration::from_millis(random.random_range(0..400));
+        let (fault, executor) = (faults[random.random_range(0..faults.len())], random.random_range(0..=replicas));
+        let delay = Duration::from_millis(if fault == HANG { 0 } else { random.random_range(0..400) });
         println!("seed {seed}: {step:?}, executor {executor}, {fault:?} after {delay:?}");
         let outage = async {
             sleep(delay).await;
+            let before = proxy.traffic();
             proxy.set(fault);
-            sleep(Duration::from_secs(1)).await;
+            // A restart may take a while to ask the store, and a kill may not make it ask at all.
+            for _ in 0..5 {
+                sleep(Duration::from_secs(1)).await;
+                if fault != HANG || proxy.traffic() != before {
+                    break;
+                }
+            }
             proxy.set(Fault::None);
         };
         tokio::join!(history.step(step, number, executor), outage).0?;
@@ -155,10 +163,15 @@ async fn history(seed: u64, key: &str, replicas: usize) -> anyhow::Result<()> {
 
 #[test]
 fn evicted_rows_with_a_key_outlast_faults() {
-    run(history(1, "PRIMARY KEY", 1));
+    run(history(1, "PRIMARY KEY", 1, &FAILURES));
 }
 
 #[test]
 fn evicted_rows_with_two_replicas_outlast_faults() {
-    run(history(2, "", 2));
+    run(history(2, "", 2, &FAILURES));
+}
+
+#[test]
+fn evicted_rows_outlast_a_store_that_hangs() {
+    run(history(3, "PRIMARY KEY", 1, &[HANG]));
 }

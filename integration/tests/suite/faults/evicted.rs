@@ -1,0 +1,78 @@
+//! The variant of a fault suite in which the executors have a disk cache of 1 MiB, and its tables have larger files.
+use std::{path::Path, time::Duration};
+
+use ancho_integration::{
+    Client,
+    client::single_integer,
+    cluster::processes::{ProcessBuilder, Processes},
+    wait_until,
+};
+use anyhow::ensure;
+
+/// Rows with 16 KiB of padding each. In three partitions, they make files of about 1.6 MiB.
+pub(crate) const PADDED_ROWS: i64 = 600;
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// Where the data files of a suite's tables are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Files {
+    Local,
+    Evicted,
+}
+
+impl Files {
+    /// No cache in memory hides that a file is evicted.
+    pub(crate) fn configure(self, builder: ProcessBuilder) -> ProcessBuilder {
+        match self {
+            Self::Local => builder,
+            Self::Evicted => builder.executor_flags("--disk-cache 1MiB --segment-cache 0"),
+        }
+    }
+}
+
+/// Gives all tables a journal in this folder.
+pub(crate) async fn store_in(client: &Client, folder: &Path) -> anyhow::Result<()> {
+    client.apply(&format!("runtime: {{state: {{location: 'file://{}'}}}}", folder.display())).await?;
+    Ok(())
+}
+
+/// The statement that inserts the padded rows. `values` are expressions of their number `n`, for the columns before `padding`.
+/// A padding begins with the digest of its rest.
+pub(crate) fn insert_padded(table: &str, values: &str) -> String {
+    let parts = format!("range({})", PADDED_ROWS * 512);
+    let noise =
+        format!("SELECT value / 512 AS n, string_agg(md5(CAST(value AS VARCHAR)), '') AS s FROM {parts} GROUP BY 1");
+    format!("INSERT INTO {table} SELECT {values}, md5(s) || s FROM ({noise})")
+}
+
+/// Adds the column `padding` and the padded rows to a table of three partitions, and waits for their eviction.
+pub(crate) async fn pad(client: &Client, table: &str, values: &str) -> anyhow::Result<()> {
+    client.update(&format!("ALTER TABLE {table} ADD COLUMN padding VARCHAR")).await?;
+    ensure!(client.update(&insert_padded(table, values)).await? == PADDED_ROWS);
+    wait_evicted(client, table).await
+}
+
+/// Waits until the large files of all replicas are only in the store.
+async fn wait_evicted(client: &Client, table: &str) -> anyhow::Result<()> {
+    let replicas = format!("SELECT CAST(sum(replicas) AS BIGINT) FROM system.partitions WHERE table_name = '{table}'");
+    wait_until(&format!("the files of {table} are evicted"), PATIENCE, || async {
+        let bytes = client.status().await?["store_only_bytes"][table].as_i64().unwrap_or(0);
+        let replicas = single_integer(&client.query(&replicas).await?)?;
+        ensure!(bytes > replicas.max(3) * 1_500_000, "{bytes} bytes of {replicas} replicas");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// Checks that the large files are evicted, and that the store gives at least so many padded rows, all of them intact.
+pub(crate) async fn check_padding(cluster: &Processes, client: &Client, table: &str, least: i64) -> anyhow::Result<()> {
+    const FROM_STORE: &str = "ancho_executor_restored_bytes_total";
+    wait_evicted(client, table).await?;
+    let corrupt = "count(*) FILTER (WHERE left(padding, 32) <> md5(substr(padding, 33)))";
+    let sql = format!("SELECT CASE WHEN {corrupt} = 0 THEN count(padding) ELSE -1 END FROM {table}");
+    let before = cluster.metric(FROM_STORE).await?;
+    let intact = single_integer(&client.query(&sql).await?)?;
+    let read = cluster.metric(FROM_STORE).await? - before;
+    ensure!(intact >= least && read > 1e6, "{table}: {intact} padded rows, and {read} bytes from the store");
+    Ok(())
+}
