@@ -4,9 +4,12 @@
 //! * [`placement`] – which executor should hold which partition, as a pure function of the state
 //! * [`refresh`] – when each dataset is refreshed next, likewise
 //! * `commit` – the steps of a commit, likewise
+//! * `collector` – the sweep that deletes unused objects from a store
 //! * [`raft`] – the replicated log
 //! * [`sessions`] – executors' leases, heartbeats and assignments
 pub mod archive;
+#[doc(hidden)]
+pub mod collector;
 #[doc(hidden)]
 pub mod commit;
 mod compat;

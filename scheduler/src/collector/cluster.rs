@@ -1,4 +1,4 @@
-//! What a sweep asks of the cluster.
+//! Where a sweep gets the state and the executors' answers.
 use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
@@ -10,6 +10,7 @@ use ancho_common::{
     snapshot::RELEASE_FILES_CALL,
 };
 use ancho_control::{
+    collector::ClusterView,
     raft::RaftNode,
     state::{ClusterState, Executor},
 };
@@ -17,23 +18,6 @@ use ancho_macros::async_trait;
 
 /// How long an executor may take to answer. Far less than it keeps a partition that it has handed over.
 const TIMEOUT: Duration = Duration::from_secs(10);
-
-#[async_trait]
-pub(crate) trait ClusterView: Send + Sync {
-    /// The newest state.
-    async fn state(&self) -> Result<Arc<ClusterState>>;
-
-    /// The files of these folders that an executor depends on.
-    async fn usage(&self, executor: &Executor, folders: &[String]) -> Result<ColdUsage>;
-
-    /// Asks an executor to drop the superseded versions that depend on these objects of a partition's journal.
-    async fn release(&self, _executor: &Executor, _partition: PartitionId, _keys: &[String]) -> Result<()> {
-        Ok(())
-    }
-
-    /// See [`RaftNode::check_before_cleanup`].
-    async fn check_before_cleanup(&self) -> Result<()>;
-}
 
 /// The cluster of a running scheduler.
 #[derive(Clone)]

@@ -1,24 +1,25 @@
 //! Which data files executors hold, or may hold without having said so. Pure.
 use std::collections::{BTreeMap, HashSet};
 
-use ancho_common::{
+use ancho_core::{
     cold_tier::ColdUsage,
     error::{Error, Result},
     ids::{ExecutorId, PartitionId},
     snapshot::names,
 };
-use ancho_control::state::ClusterState;
+
+use crate::state::ClusterState;
 
 pub(super) const DATA: &str = ".vortex";
 pub(super) const SIDECAR: &str = ".meta";
 
 /// What follows from one question to all executors.
 #[derive(Debug, Default)]
-pub(crate) struct Holds {
+pub struct Holds {
     /// Without extensions.
-    pub(crate) keys: HashSet<String>,
+    pub keys: HashSet<String>,
     /// An executor is up and did not answer. It may have a reader of any file.
-    pub(crate) unanswered: Option<Error>,
+    pub unanswered: Option<Error>,
     /// Those that the answers may not cover.
     partitions: HashSet<PartitionId>,
     /// The folders of snapshots that such a partition may read, or that were published to meanwhile.
@@ -77,7 +78,7 @@ impl Holds {
     }
 
     /// Whether an object must stay. Only data files and their sidecars are held.
-    pub(crate) fn keep(&self, key: &str) -> bool {
+    pub fn keep(&self, key: &str) -> bool {
         let Some(stem) = stem(key) else { return false };
         // Journals and cold tiers have a folder for each partition, and snapshots one for each table.
         let parent = stem.rsplit_once('/').map_or("", |(parent, _)| parent);
@@ -99,18 +100,17 @@ pub(super) fn stem(key: &str) -> Option<&str> {
 mod tests {
     use std::sync::Arc;
 
-    use ancho_common::{cold_tier, release::ClusterVersion};
-    use ancho_control::state::{
-        Liveness, Partition,
-        testing::{id, new_table},
-    };
+    use ancho_core::cold_tier;
 
     use super::*;
-    use crate::collector::testing::cluster_of;
+    use crate::state::{
+        Liveness, Partition,
+        testing::{Cluster, id, new_table},
+    };
 
     #[test]
     fn a_partition_that_the_answers_do_not_cover_keeps_only_its_own_data_files() {
-        let mut cluster = cluster_of(&["a", "b"], ClusterVersion::V4);
+        let mut cluster = Cluster::with_executors(&["a", "b"]);
         let table = cluster.create(new_table("t", 2, &["a"]));
         let [first, second] = [0, 1].map(|number| cluster.partition(table, number).id);
         let mut before = cluster.0;
