@@ -8,6 +8,7 @@ use uuid::Uuid;
 use crate::{
     clock::Time,
     disk::{ExecutorDisk, Version},
+    files::FileEvent,
     message::{Answer, Call, Message, Node},
     oracle::Oracle,
     store::Store,
@@ -125,6 +126,11 @@ impl Context<'_> {
     pub fn store_answers(&mut self) -> bool {
         let (share, until) = self.store.trouble;
         self.time >= until || !self.rng.random_bool(share)
+    }
+
+    /// Notes what an executor has done to data files.
+    pub(crate) fn note(&mut self, event: FileEvent) {
+        self.store.file_events.push(event);
     }
 
     /// Writes a manifest, if the store lets it.

@@ -2,6 +2,7 @@
 //!
 //! The product has no switch for that. A check compares a token in a command with the state, so the simulation overwrites
 //! the token with the expected value just before `apply`. The other checks are skipped where a simulated process calls them.
+//! A hold on data files is hidden from the sweep: in its roots, its state or the executors' answers.
 use ancho_common::{ids::PartitionId, release::Release};
 use ancho_control::state::{
     ClusterState, Command, MoveAction, StagedPart,
@@ -24,9 +25,16 @@ fences! {
     CommitEpoch CommitPrimary PrimaryIncarnation FollowerIncarnation CommitSchema DeleteBase RequestId GroupRequests
     ReadVersions NewPartitions SourcePosition OutboxEpoch SwapVersion ReplicaEpoch PlaceEpoch MoveVersion SnapshotLease
     CommandVersion ExecutorVersion ExecutorEpoch LeaseExpiry LeaseWait LeaderTerm KeepInDoubt
+    JournalFiles RemoteFiles LocalFiles StagedFiles PinnedFiles EvictingFiles JournalReaders UnknownPartition
+    AbsentOwner SilentExecutor FirstQuestion SecondQuestion
 }
 
 impl Fence {
+    /// Whether it protects data files from sweeps. These come last.
+    pub(crate) fn is_hold(self) -> bool {
+        self as usize >= Self::JournalFiles as usize
+    }
+
     /// Changes a command so that it passes this check in `state`.
     pub(crate) fn bypass(self, state: &ClusterState, command: &mut Command) {
         let partition = |id| state.find_partition(id).map(|(_, partition)| partition);

@@ -14,6 +14,7 @@
 //! | `sessions::moving` | the leader, who carries moves on |
 //! | `sessions::{ledger, claims, assignments}` | the leader's end of a session |
 //! | `snapshot::{change::step, Head}` | any scheduler, when it publishes or pins in the simulated [`store`] |
+//! | `collector::Sweep`, `host::disk_cache::plan` | the leader's sweeps, and the executors' evictions and fills of data files |
 //! | `Lease`, `Unacknowledged`, `Assignments`, `host::tenure` | the executor's end of it, and its partitions |
 //!
 //! The log under it is a model ([`raft`]) with the rules of the library, as are the calls of a write and of a read between these
@@ -31,6 +32,7 @@ pub mod executor;
 pub mod fault;
 #[doc(hidden)]
 pub mod fence;
+mod files;
 pub mod message;
 pub mod network;
 pub mod oracle;

@@ -8,7 +8,7 @@ use ancho_common::{
 };
 use ancho_proto::v1;
 
-use crate::{clock::Time, disk::Version};
+use crate::{clock::Time, disk::Version, files::FileEvent};
 
 /// Where it is, for the options of tables.
 pub const URL: &str = "s3://simulated/state";
@@ -22,6 +22,8 @@ pub struct Store {
     pub trouble: (f64, Time),
     /// The versions that each manifest stands for; that of a write has one.
     manifests: BTreeMap<String, Vec<Version>>,
+    /// What the running step of an executor has done to data files.
+    pub(crate) file_events: Vec<FileEvent>,
 }
 
 /// The same as the state has it.

@@ -33,6 +33,15 @@ const SITUATIONS: &[&str] = &[
     "commit with mixed releases",
     "command of a later version",
     "refused upgrade",
+    "eviction",
+    "fill",
+    "remote read",
+    "swept file",
+    "held file",
+    "copy with remote files",
+    "restore with remote files",
+    "promotion with remote files",
+    "lagging follower with remote files",
 ];
 
 /// The checks that `ANCHO_SIM_WITHOUT` names, separated by commas.
@@ -151,6 +160,9 @@ fn no_seed_breaks_an_invariant() {
     let rare = [total.fenced, total.answers_lost, total.restored, total.replica_changes];
     assert!(total.snapshots > 5 * runs && rare.iter().all(|count| *count >= runs / 20), "{total:?}");
     assert!(total.moved > runs / 2 && total.deltas > 5 * runs, "{total:?}");
+    for situation in ["eviction", "fill", "remote read", "swept file"] {
+        assert!(reached[situation] > 5 * runs, "{situation}: {reached:?}");
+    }
     assert!(total.placed > 0 && total.unknown > 0 && total.failed > 0, "{total:?}");
 }
 

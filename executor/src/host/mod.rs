@@ -40,7 +40,8 @@ mod cold;
 mod columns;
 mod damage;
 mod deferred_scan;
-mod disk_cache;
+#[doc(hidden)]
+pub mod disk_cache;
 mod follow;
 mod group;
 mod holds;

@@ -13,6 +13,7 @@ use super::Executor;
 use crate::{
     context::{Context, Timer},
     disk::{PartitionDisk, Version},
+    files::FileEvent,
     message::{Answer, Call, Node, Read},
     settings::EXECUTOR_LIMIT,
 };
@@ -88,6 +89,7 @@ impl Executor {
         let disk = &mut context.disks[self.index];
         if disk.copies.get(&id).is_none_or(|copy| copy.version() < versions.len() as u64) {
             disk.copies.insert(id, PartitionDisk { versions, staged: BTreeMap::new() });
+            context.note(FileEvent::Copied { partition: id, call });
         }
         self.report(context);
         self.copy_on(id, context);
@@ -116,6 +118,7 @@ impl Executor {
             && let Some(copy) = disk.copies.remove(&id)
         {
             disk.partitions.insert(id, copy);
+            context.note(FileEvent::Adopted(id));
             self.copies.remove(&id);
             if let Some(slot) = self.slots.get_mut(&id) {
                 slot.tenure.opened([]);

@@ -18,6 +18,7 @@ use crate::{
     context::{Context, Timer},
     disk::{PartitionDisk, Version},
     fence::Fence,
+    files::FileEvent,
     message::{Answer, Node, Read, Stage},
     settings::UNASSIGNED_GRACE,
     store,
@@ -89,6 +90,7 @@ impl Executor {
                 return Err(("its directory was lost".into(), false));
             }
             missing.insert(PartitionDisk::default());
+            context.note(FileEvent::Created(id));
         }
         let committed = slot.tenure.committed();
         let on_disk = self.advance(id, committed, None, context);
@@ -127,6 +129,8 @@ impl Executor {
             .insert(id, PartitionDisk { versions: context.store.replayed(start), ..PartitionDisk::default() });
         slot.tenure.opened([]);
         context.oracle.counts.restored += 1;
+        let manifest = start.manifest.as_ref().map(|object| object.key.clone()).unwrap_or_default();
+        context.note(FileEvent::Restored { partition: id, manifest });
         Ok(())
     }
 
@@ -142,6 +146,7 @@ impl Executor {
             .upload(versions)
             .zip(context.upload(own))
             .ok_or_else(|| refused(ErrorKind::Unavailable, "the store does not answer"))?;
+        context.note(FileEvent::Journaled { partition: stage.partition, write: stage.write, checkpoint: manifest.key.clone() });
         let checkpoint = Checkpoint { version, epoch: stage.epoch, generation: 0, manifest };
         Ok(Some(Box::new(Uploaded { location: store::location(), checkpoint, write })))
     }
@@ -219,6 +224,7 @@ impl Executor {
         }
         self.reach(id, read.version, read.made_by, context)?;
         self.report(context);
+        context.note(FileEvent::Read(id));
         let disk = context.disks[self.index].partitions.get(&id);
         let rows = disk.map(|disk| disk.rows(read.version)).unwrap_or_default();
         Ok(Answer::Rows(rows))

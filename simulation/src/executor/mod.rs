@@ -2,6 +2,7 @@
 //! it holds partitions ([`Tenure`], [`Assignments`]) are the real ones.
 mod copying;
 mod hosting;
+mod roles;
 mod session;
 
 use std::{
@@ -20,10 +21,12 @@ use ancho_executor::{
 };
 use ancho_proto::v1;
 
+pub(crate) use self::roles::Role;
 use self::{copying::Copying, session::Connection};
 use crate::{
     clock::Clock,
     context::{Context, Timer},
+    files::FileEvent,
     message::{Call, Down, Message, Node, Stage},
 };
 
@@ -86,6 +89,7 @@ impl Executor {
             slot.tenure.opened(partition.staged.keys().copied());
             slot.unassigned_since = Some(context.now);
         }
+        context.note(FileEvent::Started);
         context.after(Duration::from_millis(10), Timer::Connect);
         context.after(SWEEP, Timer::Tick);
         Self {
@@ -125,6 +129,9 @@ impl Executor {
             }
             Call::Export(read) => {
                 let answer = self.export(&read, context);
+                if matches!(from, Node::Executor(_)) {
+                    context.note(FileEvent::Exported { partition: read.partition, call: id });
+                }
                 context.answer(from, id, answer);
                 self.report(context);
             }

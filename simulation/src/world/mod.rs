@@ -1,6 +1,7 @@
 //! All processes, the network between them and the one queue of events that drives them. The seed decides everything, so a run
 //! can be repeated exactly.
 mod event;
+mod files;
 mod trouble;
 
 use std::{
@@ -22,6 +23,7 @@ use crate::{
     executor::Executor,
     fault::{self, Weights},
     fence::Fence,
+    files::Files,
     message::{Down, Message, Node},
     network::{Fate, Network},
     oracle::Oracle,
@@ -63,6 +65,8 @@ pub struct World {
     /// Knows everything.
     pub oracle: Oracle,
     store: Store,
+    /// `None` while a check is removed that protects no file, so that the run fails for that check's own reason.
+    files: Option<Files>,
     weights: Weights,
     trace: Option<Vec<String>>,
 }
@@ -104,6 +108,7 @@ impl World {
                 .collect(),
             oracle: Oracle::default(),
             store: Store::default(),
+            files: fences.iter().all(|fence| fence.is_hold()).then(|| Files::new(seed, executors)),
             weights,
             trace: traced.then(Vec::new),
         };
@@ -171,7 +176,8 @@ impl World {
     /// Runs until a time, or until something is broken.
     pub fn run_until(&mut self, end: Time) {
         while self.oracle.broken.is_none() {
-            if self.queue.peek().is_none_or(|Reverse(due)| due.at > end) {
+            self.tick_files_until(self.queue.peek().map_or(end, |Reverse(due)| due.at.min(end)));
+            if self.oracle.broken.is_some() || self.queue.peek().is_none_or(|Reverse(due)| due.at > end) {
                 break;
             }
             let Some(Reverse(due)) = self.queue.pop() else { break };
@@ -328,6 +334,7 @@ impl World {
                 self.clients[at].running = Some(client);
             }
         }
+        self.step_files(node);
         self.carry_out(node, &clock, out);
     }
 
@@ -366,6 +373,7 @@ impl World {
             Node::Executor(at) => handled!(Executor, executors, at),
             Node::Client(at) => handled!(Client, clients, at),
         };
+        self.step_files(node);
         self.carry_out(node, &clock, out);
     }
 

@@ -4,7 +4,7 @@
 //! * `plan` – which files, also for cold tiers; pure
 //! * `work` – the background work
 //! * `report` – what others are told: tables that depend on the store, and hot files
-pub(super) mod plan;
+pub mod plan;
 mod report;
 mod work;
 

@@ -1,22 +1,23 @@
 //! Which files leave the disk, for a journal or a cold tier, and which come back. Pure.
-use cayenne::{CachedFile, DiskCache, TierFile};
+pub use cayenne::CachedFile;
+use cayenne::{DiskCache, TierFile};
 
 /// Blocks that found no room displace a file only if they are read this many times as often.
 const ADVANTAGE: f64 = 2.0;
 
 /// A file of a table with a journal or snapshots.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Candidate {
-    pub(super) file: CachedFile,
-    pub(super) may_evict: bool,
-    pub(super) may_fill: bool,
+pub struct Candidate {
+    pub file: CachedFile,
+    pub may_evict: bool,
+    pub may_fill: bool,
 }
 
 /// Positions among the candidates, in the order in which to work. It never does both.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Plan {
-    pub(super) evict: Vec<usize>,
-    pub(super) fill: Vec<usize>,
+pub struct Plan {
+    pub evict: Vec<usize>,
+    pub fill: Vec<usize>,
 }
 
 /// What a table with a cold tier may keep on this executor's disk.
@@ -88,7 +89,7 @@ pub(super) fn limit(configured: Option<u64>, used: u64, free: u64, reserve: u64)
     used.saturating_add(free).saturating_sub(reserve.saturating_mul(3)).min(configured.unwrap_or(u64::MAX))
 }
 
-pub(super) fn plan(files: &[Candidate], limit: u64) -> Plan {
+pub fn plan(files: &[Candidate], limit: u64) -> Plan {
     let evict = to_evict(files, limit);
     let fill = if evict.is_empty() { to_fill(files, limit) } else { Vec::new() };
     Plan { evict, fill }
