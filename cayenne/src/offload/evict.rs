@@ -53,6 +53,10 @@ impl Partition {
         if let Some(remote) = file.remote() {
             return self.blocking("evicting blocks", move |_| remote.clear().map(|()| Eviction::Done)).await;
         }
+        // Nothing else keeps the object if the file is superseded from now on, or the partition leaves.
+        let held = Arc::new((file.id, folder.clone()));
+        self.inner.evicting.lock().retain(|other| other.strong_count() > 0);
+        self.inner.evicting.lock().push(Arc::downgrade(&held));
         let Some(sums) = self.inner.stored_checksums(&file, folder).await? else { return Ok(Eviction::NotStored) };
         let remote = Arc::new(Remote::new(&self.inner.dir, file.id, folder.clone()));
         let reader = RemoteReader::with_checksums(&self.inner, &file, Arc::clone(&remote), Arc::clone(&sums));
@@ -78,7 +82,7 @@ impl Partition {
                 inner.step(Step::RemoveLocalCopy)?;
                 layout::remove_file(&file.path)?;
             }
-            drop(pin);
+            drop((pin, held));
             Ok(Eviction::Done)
         })
         .await

@@ -4,8 +4,8 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ancho_macros::async_trait;
@@ -160,11 +160,15 @@ impl Partition {
         files.iter().filter(|entry| entry.file.remote().is_some()).map(|entry| entry.file.summary.bytes).sum()
     }
 
-    /// The remote files of all versions and staged writes. Their objects must not be deleted.
+    /// The remote files of all versions and staged writes, and those that are being evicted. Their objects must not be deleted.
     #[doc(hidden)]
     pub fn remote_files(&self) -> Vec<(Uuid, StoreFolder)> {
+        // First, since an eviction may end in between.
+        let mut found: Vec<(Uuid, StoreFolder)> =
+            self.inner.evicting.lock().iter().filter_map(Weak::upgrade).map(Arc::unwrap_or_clone).collect();
         let files = self.inner.state.lock().all_files();
-        files.iter().filter_map(|file| Some((file.id, file.remote()?.folder.lock().clone()))).collect()
+        found.extend(files.iter().filter_map(|file| Some((file.id, file.remote()?.folder.lock().clone()))));
+        found
     }
 
     /// The files that may become remote here or in a copy: those of the current version and of staged writes. Their objects

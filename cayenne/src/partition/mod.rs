@@ -18,8 +18,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::ops::Deref;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
 use arrow::datatypes::{Schema, SchemaRef};
@@ -35,6 +35,7 @@ use crate::file::context::FileContext;
 use crate::file::data_file::DataFile;
 use crate::file::file_set::FileSet;
 use crate::file::record::{FileRecord, Storage};
+use crate::file::remote::StoreFolder;
 use crate::file::resident::Resident;
 use crate::format::{layout, local_file};
 use crate::keys::encoder::{KeyEncoder, KeyEncoding};
@@ -82,6 +83,8 @@ pub(crate) struct Inner {
     pub(crate) corrupt_cold: Mutex<BTreeSet<Uuid>>,
     pub(crate) cold_tier: Mutex<Option<Arc<cold::ColdTier>>>,
     pub(crate) disk_cache: std::sync::OnceLock<Arc<disk_cache::DiskCache>>,
+    /// The files that are being evicted, and where to.
+    pub(crate) evicting: Mutex<Vec<Weak<(Uuid, StoreFolder)>>>,
     /// Uploads come with [metadata](Partition::stored_metadata).
     pub(crate) describes_uploads: AtomicBool,
     /// Objects that a failed commit may have recorded.
@@ -268,6 +271,7 @@ impl Partition {
                 damage: Mutex::default(),
                 corrupt_cold: Mutex::default(),
                 cold_tier: Mutex::default(),
+                evicting: Mutex::default(),
                 describes_uploads: AtomicBool::new(false),
                 disk_cache: std::sync::OnceLock::new(),
                 maybe_cold: Mutex::default(),

@@ -39,6 +39,8 @@ struct Store {
     /// Each file with its metadata.
     files: Mutex<BTreeMap<Uuid, (Bytes, Bytes)>>,
     is_down: AtomicBool,
+    /// Reads of data files never end.
+    hangs: AtomicBool,
     /// Of data files.
     read_bytes: AtomicU64,
 }
@@ -81,6 +83,9 @@ impl Store {
 #[async_trait]
 impl FileStore for Store {
     async fn read(&self, _: &StoreFolder, file: Uuid, range: Range<u64>, _: ReadPriority) -> io::Result<Bytes> {
+        if self.hangs.load(SeqCst) {
+            std::future::pending::<()>().await;
+        }
         let content = self.get(file)?.0;
         self.read_bytes.fetch_add(range.end - range.start, SeqCst);
         Ok(content.slice(range.start as usize..range.end as usize))
@@ -252,6 +257,21 @@ async fn keys_stay_unique_while_files_come_and_go() {
         put(&copy, WriteMode::Append, &[numbers(step, step + 1), numbers(ROWS + step, ROWS + step + 1)]).await;
         assert_eq!(read(&copy.pin(None).unwrap(), &[0]).await.unwrap(), Vec::from_iter(0..2 * ROWS), "step {step}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_eviction_holds_its_object_although_the_file_is_superseded() {
+    let dir = TempDir::new().unwrap();
+    let (partition, store) = stored(dir.path(), 1, uncached()).await;
+    partition.set_disk_cache(&store.cache(0));
+    let (file, folder) = (partition.evictable_files()[0], folder());
+    store.hangs.store(true, SeqCst);
+    let mut eviction = Box::pin(partition.evict(file, &folder));
+    assert!(futures::FutureExt::now_or_never(eviction.as_mut()).is_none());
+    put(&partition, WriteMode::Overwrite, &[wide(0, 1)]).await;
+    assert_eq!((partition.evictable_files(), partition.remote_files()), (vec![], vec![(file, folder.clone())]));
+    drop(eviction);
+    assert!(partition.remote_files().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

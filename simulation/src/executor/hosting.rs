@@ -146,7 +146,11 @@ impl Executor {
             .upload(versions)
             .zip(context.upload(own))
             .ok_or_else(|| refused(ErrorKind::Unavailable, "the store does not answer"))?;
-        context.note(FileEvent::Journaled { partition: stage.partition, write: stage.write, checkpoint: manifest.key.clone() });
+        context.note(FileEvent::Journaled {
+            partition: stage.partition,
+            write: stage.write,
+            checkpoint: manifest.key.clone(),
+        });
         let checkpoint = Checkpoint { version, epoch: stage.epoch, generation: 0, manifest };
         Ok(Some(Box::new(Uploaded { location: store::location(), checkpoint, write })))
     }

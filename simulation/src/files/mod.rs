@@ -60,13 +60,26 @@ pub(crate) enum FileEvent {
     Started,
     Created(PartitionId),
     /// A staged write was uploaded, with the checkpoint of this key.
-    Journaled { partition: PartitionId, write: WriteId, checkpoint: String },
-    Exported { partition: PartitionId, call: u64 },
+    Journaled {
+        partition: PartitionId,
+        write: WriteId,
+        checkpoint: String,
+    },
+    Exported {
+        partition: PartitionId,
+        call: u64,
+    },
     /// The answer to that call has become a copy.
-    Copied { partition: PartitionId, call: u64 },
+    Copied {
+        partition: PartitionId,
+        call: u64,
+    },
     /// The copy has become the partition.
     Adopted(PartitionId),
-    Restored { partition: PartitionId, manifest: String },
+    Restored {
+        partition: PartitionId,
+        manifest: String,
+    },
     Read(PartitionId),
 }
 

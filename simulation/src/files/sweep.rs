@@ -164,7 +164,9 @@ impl Files {
                 let mut roots = Roots::none(sweep.began_ms.saturating_sub(1));
                 let named = if env.keeps(Fence::JournalFiles) { self.named_in(&state) } else { Vec::new() };
                 let stored = named.iter().chain(&sweep.uncommitted);
-                roots.named.extend(stored.map(|file| self.objects.get(file).map_or_else(|| key_of(*file), |o| o.key.clone())));
+                roots
+                    .named
+                    .extend(stored.map(|file| self.objects.get(file).map_or_else(|| key_of(*file), |o| o.key.clone())));
                 let listed = self.objects.iter().filter(|((id, _), _)| sweep.partitions.contains(id));
                 let _ = reply.send(Ok((roots, listed.map(|(_, object)| object.clone()).collect())));
             }

@@ -13,7 +13,13 @@ use crate::{executor::Role, fence::Fence, message::Node};
 
 impl Files {
     /// The answer to a scheduler's question. Without the hold `question`, it is empty.
-    pub(super) fn usage(&mut self, scheduler: usize, asked: &Executor, question: Fence, env: &Env<'_>) -> Result<ColdUsage> {
+    pub(super) fn usage(
+        &mut self,
+        scheduler: usize,
+        asked: &Executor,
+        question: Fence,
+        env: &Env<'_>,
+    ) -> Result<ColdUsage> {
         let answers = |executor: &usize| {
             env.can_call(Node::Scheduler(scheduler), *executor)
                 && env.hosts[*executor].process.is_some_and(|process| process.has_assignments())
