@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     context::StatementContext,
-    snapshot::contents::{Contents, head_of},
+    snapshot::contents::{Contents, head_after, head_of},
     write::{WriteKind, difference::SnapshotFiles},
 };
 
@@ -76,8 +76,10 @@ impl Published<'_> {
     /// The set of the snapshot whose rows a mirror has, if it can still be read.
     async fn served_set(&self, table: &Table, served: Option<&Served>) -> Option<SnapshotSet> {
         let is_as_loaded = table.dataset.as_ref()?.loaded_version == table.version;
-        let entry = self.head.entry(served.filter(|_| is_as_loaded)?.id)?;
-        SnapshotSet::decode(&self.store.read_checked(&entry.set).await.ok()?).ok()
+        let id = served.filter(|_| is_as_loaded)?.id;
+        // The head may not list it. Without its checksum it still does no harm: only its manifests' checksums are compared.
+        let bytes = self.store.read(&names::set(self.folder, id)).await.ok()?;
+        SnapshotSet::decode(&bytes).ok().filter(|set| set.id == id)
     }
 }
 
@@ -99,7 +101,15 @@ impl Applier<'_> {
         if former.is_some_and(|table| table.load.is_some()) {
             return Err(Error::conflict(format!("table {name} is being loaded already; it is looked at again")));
         }
-        let head = match head_of(&store, &folder).await {
+        // What it serves of another place means nothing at this one.
+        let served = dataset.filter(|dataset| dataset.from == spec.source.from.to_string());
+        let served = served.and_then(|dataset| dataset.served.as_ref());
+        let head = match served.filter(|_| !lost) {
+            Some(served) => head_after(&store, &folder, served).await,
+            // Without rows it may have to fall back on an older snapshot.
+            None => head_of(&store, &folder).await,
+        };
+        let head = match head {
             // It is tried again by whoever looks for newer snapshots.
             Err(error) if error.kind == ErrorKind::Unavailable && former.is_none() && !name.is_pinned_copy() => {
                 tracing::warn!(table = %name, %error, "what a dataset mirrors cannot be read yet");
@@ -111,9 +121,6 @@ impl Applier<'_> {
             propose(self.engine().node(), Command::DropTable { name, if_exists: true }).await?;
             return Ok(done(spec, "dropped", 0));
         }
-        // What it serves of another place means nothing at this one.
-        let served = dataset.filter(|dataset| dataset.from == spec.source.from.to_string());
-        let served = served.and_then(|dataset| dataset.served.as_ref());
         let Some((head, entry)) = head.as_ref().and_then(|head| Some((head, wanted(&name, head, served)?))) else {
             return match former {
                 None => self.wait_for(state, spec).await,

@@ -69,7 +69,8 @@ async fn looked(engine: &Arc<StatementContext>, look: &Look) -> Result<Option<Ob
     let name = TableName::of_dataset(&look.name);
     let store = SnapshotLocation::of(&look.spec.source).map_err(Error::invalid)?.open()?;
     let key = names::head(&names::dataset_folder(&name.dataset_name()));
-    match store.read_if_changed(&key, look.known.as_ref()).await? {
+    // Only its version counts here: the refresh reads it after the cluster state, so that it never goes back.
+    match store.read_start_if_changed(&key, look.known.as_ref(), Some(1)).await? {
         Found::Same => Ok(look.known.clone()),
         Found::Missing if engine.node().state().table(&name).is_none() => Ok(None),
         Found::Missing => {

@@ -6,7 +6,7 @@ use ancho_common::{
     partition::PartitionSpec,
     plan::snapshot_scan::{SnapshotPart, SnapshotSource},
     schema,
-    snapshot::{Head, HeadEntry, SnapshotLocation, SnapshotSet, SnapshotStore, names, set::sha256_hex},
+    snapshot::{Head, HeadEntry, Served, SnapshotLocation, SnapshotSet, SnapshotStore, names, reader::{self, Choice}, set::sha256_hex, store::Look, summary::{self, SUMMARY_BYTES}},
 };
 use ancho_planner::catalog::published::PublishedTable;
 use arrow::datatypes::SchemaRef;
@@ -29,7 +29,26 @@ pub struct Contents {
 pub async fn head_of(store: &SnapshotStore, folder: &str) -> Result<Option<Head>> {
     let key = names::head(folder);
     let Some((bytes, _)) = store.read_versioned(&key).await? else { return Ok(None) };
-    Head::decode(&bytes).map(Some).map_err(|e| e.context(&format!("{}/{key}", store.place())))
+    decode_head(store, &key, &bytes).map(Some)
+}
+
+/// As [`head_of`], for a reader that has the rows of `served`. It may list only the current snapshot, if that is the one to serve.
+pub(crate) async fn head_after(store: &SnapshotStore, folder: &str, served: &Served) -> Result<Option<Head>> {
+    let key = names::head(folder);
+    let Look::Other(start, _) = store.read_start_if_changed(&key, None, Some(SUMMARY_BYTES)).await? else {
+        return Ok(None);
+    };
+    if start.len() != SUMMARY_BYTES {
+        return decode_head(store, &key, &start).map(Some);
+    }
+    match summary::decode(&start) {
+        Some(head) if matches!(reader::choose(&head, Some(served)), Choice::Take(_) | Choice::Keep) => Ok(Some(head)),
+        _ => head_of(store, folder).await,
+    }
+}
+
+fn decode_head(store: &SnapshotStore, key: &str, bytes: &[u8]) -> Result<Head> {
+    Head::decode(bytes).map_err(|e| e.context(&format!("{}/{key}", store.place())))
 }
 
 impl Contents {

@@ -14,7 +14,7 @@ use ancho_common::{
     schema,
     snapshot::{
         ENGINE, FORMAT, Head, HeadEntry, SetPartition, SnapshotLocation, SnapshotSet, SnapshotStore, StoredObject,
-        change::change_head, head::GRACE, names, policy::SnapshotPolicy, set::sha256_hex,
+        change::change_summarized, head::GRACE, names, policy::SnapshotPolicy, set::sha256_hex,
     },
     spec::settings::is_of_snapshots,
     table_options::{REORDER, SPREAD},
@@ -257,9 +257,9 @@ impl Publisher {
         let Parts { table, partitions, mut uploaded_bytes } = Box::pin(uploaded).await?;
         let cluster_id = self.node.state().cluster_id.clone();
         let set = set_of(snapshot_id, &cluster_id, &table, partitions, lease.epoch());
-        let states_layout = self.node.state().cluster_version() >= ClusterVersion::V4;
+        let is_v4 = self.node.state().cluster_version() >= ClusterVersion::V4;
         let bytes =
-            Bytes::from(if states_layout { set.encode_with_layout(&table.partition_spec) } else { set.encode() }?);
+            Bytes::from(if is_v4 { set.encode_with_layout(&table.partition_spec) } else { set.encode() }?);
         let object = StoredObject::of(names::set(folder, snapshot_id), &bytes);
         uploaded_bytes += object.bytes;
         store.write(&object.key, bytes).await?;
@@ -284,7 +284,7 @@ impl Publisher {
         };
         let new = Head::new(&table.name.to_string(), &cluster_id);
         let publish = |head: &mut Head| Ok(head.advance(&entry, policy, &needed).into());
-        let head = change_head(store, folder, lease.epoch(), &new, publish).await?;
+        let head = change_summarized(store, (folder, lease.epoch(), &new), is_v4, publish).await?;
         if let Some(pinned) = head.pinned {
             tracing::warn!(
                 table = %table.name, snapshot = %snapshot_id, %pinned,

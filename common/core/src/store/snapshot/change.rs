@@ -8,6 +8,7 @@ use super::{
     head::{Fenced, Head},
     names,
     store::{Conditional, HeadStore},
+    summary::{self, HeadWithSummary},
 };
 use crate::runtime::error::{Error, ErrorKind, Result};
 
@@ -81,13 +82,29 @@ pub async fn change_head<S: HeadStore>(
     new: &Head,
     change: impl FnMut(&mut Head) -> Result<Change>,
 ) -> Result<Head> {
-    change_with(store, (folder, epoch, new), change, |attempt| wait(attempt, fraction())).await
+    change_summarized(store, (folder, epoch, new), false, change).await
 }
 
-/// As [`change_head`], with the waits between attempts.
+/// As [`change_head`], which keeps the head's summary if it has one. With `adds_summary` it gets one, and older releases can no
+/// longer change it.
+///
+/// # Errors
+/// As [`change_head`].
+#[doc(hidden)]
+pub async fn change_summarized<S: HeadStore>(
+    store: &S,
+    (folder, epoch, new): (&str, u64, &Head),
+    adds_summary: bool,
+    change: impl FnMut(&mut Head) -> Result<Change>,
+) -> Result<Head> {
+    change_with(store, (folder, epoch, new), adds_summary, change, |attempt| wait(attempt, fraction())).await
+}
+
+/// As [`change_summarized`], with the waits between attempts.
 async fn change_with<S: HeadStore>(
     store: &S,
     (folder, epoch, new): (&str, u64, &Head),
+    adds_summary: bool,
     mut change: impl FnMut(&mut Head) -> Result<Change>,
     wait: impl Fn(u32) -> Duration,
 ) -> Result<Head> {
@@ -114,7 +131,11 @@ async fn change_with<S: HeadStore>(
             Step::Done(head) => return Ok(head),
             Step::Write(head) => head,
         };
-        match store.write(&key, Bytes::from(head.encode()?), version).await {
+        // A cluster that takes over may have a lower version.
+        let former = found.as_ref().and_then(|(bytes, _)| summary::decode(bytes));
+        let has_summary = adds_summary || former.is_some_and(|former| former.cluster_id == head.cluster_id);
+        let bytes = if has_summary { HeadWithSummary::of(&head).encode() } else { head.encode() }?;
+        match store.write(&key, Bytes::from(bytes), version).await {
             Ok(Conditional::Written) => return Ok(head),
             // Also the answer to a repetition of one's own request whose first answer was lost: the next look tells.
             Ok(Conditional::Refused) => written = true,
@@ -260,7 +281,7 @@ mod tests {
             head.publish(entry(n));
             Ok(Change::Made)
         };
-        change_with(store, ("f", epoch, &Head::new("t", "c")), publish, |_| Duration::from_millis(1)).await
+        change_with(store, ("f", epoch, &Head::new("t", "c")), false, publish, |_| Duration::from_millis(1)).await
     }
 
     #[tokio::test]
@@ -305,7 +326,7 @@ mod tests {
         publish(&store, 7, 2).await.unwrap();
         for epoch in [1, 9] {
             let change = |_: &mut Head| Ok(Change::Made);
-            let refused = change_with(&*store, ("f", epoch, &Head::new("t", "other")), change, |_| Duration::ZERO)
+            let refused = change_with(&*store, ("f", epoch, &Head::new("t", "other")), false, change, |_| Duration::ZERO)
                 .await
                 .unwrap_err();
             assert!(refused.kind == ErrorKind::Invalid && refused.message.contains("cluster c publishes"), "{refused}");
@@ -325,6 +346,20 @@ mod tests {
         }
         let head = store.head().unwrap();
         assert_eq!((head.snapshots.len(), head.head_version), (8, 8));
+    }
+
+    #[tokio::test]
+    async fn a_summary_follows_every_change_until_another_cluster_takes_over() {
+        let (store, new) = (Faulty::with(&[]), Head::new("t", "c"));
+        let current = || summary::decode(&store.object.lock().as_ref().unwrap().0).map(|head| head.snapshots);
+        publish(&store, 1, 1).await.unwrap();
+        assert_eq!(current(), None);
+        change_summarized(&*store, ("f", 1, &new), true, |_| Ok(Change::Made)).await.unwrap();
+        assert_eq!(current(), Some(vec![entry(1)]));
+        publish(&store, 1, 2).await.unwrap();
+        assert_eq!(current(), Some(vec![entry(2)]));
+        change_head(&*store, "f", 1, &new, |head| Ok(head.hand_over("d").into())).await.unwrap();
+        assert_eq!(current(), None);
     }
 
     #[test]

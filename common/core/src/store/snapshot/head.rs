@@ -4,7 +4,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{ENGINE, FORMAT, newer, policy::SnapshotPolicy, set::StoredObject};
+use super::{ENGINE, FORMAT, newer, policy::SnapshotPolicy, set::StoredObject, summary::HeadWithSummary};
 use crate::runtime::error::{Error, Result};
 
 /// Entries that a head has at most. It is read and written as a whole; retention keeps it far below.
@@ -123,7 +123,7 @@ impl Head {
     /// Also `Unsupported` for a field of a newer release.
     pub fn decode_complete(bytes: &[u8]) -> Result<Self> {
         let decoded = Self::decode(bytes)?;
-        newer::check_complete(WHAT, bytes, &decoded)?;
+        newer::check_complete(WHAT, bytes, &HeadWithSummary::of(&decoded))?;
         Ok(decoded)
     }
 

@@ -15,6 +15,7 @@
 //! * [`names`] – keys of objects
 //! * [`policy`] – what a table's options say about its snapshots
 //! * [`head`], [`set`] – the documents; pure
+//! * `summary` – the start of a head, which is all that a mirror needs; pure
 //! * [`newer`] – documents of a newer release; pure
 //! * [`reader`] – which snapshot those take who serve what is published; pure
 //! * [`store`] – objects of a location, with conditional writes on S3 and in folders
@@ -39,6 +40,8 @@ pub mod probe;
 pub mod reader;
 pub mod set;
 pub mod store;
+#[doc(hidden)]
+pub mod summary;
 
 pub use self::{
     head::{Fenced, Head, HeadEntry},

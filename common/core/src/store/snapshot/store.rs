@@ -7,7 +7,7 @@ use std::{fs::File, future::Future, ops::Range, os::unix::fs::FileExt, path::Pat
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{
-    Error as StoreError, GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutPayload, UpdateVersion,
+    Error as StoreError, GetOptions, GetRange, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutPayload, UpdateVersion,
     path::Path,
 };
 use rustix::io::Errno;
@@ -296,28 +296,10 @@ impl SnapshotStore {
     /// `Unavailable` where the store does not answer; `Unsupported` where it tells no version: without one, nothing may be
     /// written on top of the object.
     pub async fn read_versioned(&self, key: &str) -> Result<Option<(Bytes, ObjectVersion)>> {
-        let found = match &self.backend {
-            Backend::Folder(folder) => self.on_disk(folder, key, |folder, key| folder.read_versioned(key)).await,
-            Backend::Bucket { store, .. } => {
-                let read = async {
-                    let got = store.get(&self.path(key)?).await?;
-                    let version = UpdateVersion { e_tag: got.meta.e_tag.clone(), version: got.meta.version.clone() };
-                    Ok::<_, StoreError>((got.bytes().await?, ObjectVersion(version)))
-                };
-                read.await.map_err(|e| self.failed("reading", key, e))
-            }
-        };
-        let found = missing_is_none(found)?;
-        if let Some((_, ObjectVersion(version))) = &found
-            && version.e_tag.is_none()
-            && version.version.is_none()
-        {
-            return Err(Error::unsupported(format!(
-                "{}: the store tells no version of {key}, so it cannot be changed safely; use another store",
-                self.place
-            )));
-        }
-        Ok(found)
+        Ok(match self.read_if_changed(key, None).await? {
+            Look::Other(bytes, version) => Some((bytes, version)),
+            Look::Missing | Look::Same => None,
+        })
     }
 
     /// As [`read_versioned`](Self::read_versioned), without its bytes if it still has the version that is known.
@@ -325,24 +307,53 @@ impl SnapshotStore {
     /// # Errors
     /// As [`read_versioned`](Self::read_versioned).
     pub async fn read_if_changed(&self, key: &str, known: Option<&ObjectVersion>) -> Result<Look> {
-        if let (Backend::Bucket { store, .. }, Some(ObjectVersion(UpdateVersion { e_tag: Some(tag), .. }))) =
-            (&self.backend, known)
-        {
-            let options = GetOptions { if_none_match: Some(tag.clone()), ..GetOptions::default() };
-            match async { store.get_opts(&self.path(key)?, options).await }.await {
-                Err(StoreError::NotModified { .. }) => return Ok(Look::Same),
-                Err(StoreError::NotFound { .. }) => return Ok(Look::Missing),
-                Err(error) => return Err(self.failed("reading", key, error)),
-                // A store that knows no such condition sends the object in any case.
-                Ok(found) if found.meta.e_tag.as_ref() == Some(tag) => return Ok(Look::Same),
-                Ok(_) => {}
+        self.read_start_if_changed(key, known, None).await
+    }
+
+    /// As [`read_if_changed`](Self::read_if_changed), but a bucket sends at most `limit` bytes. So an answer of any other length is
+    /// the whole object.
+    ///
+    /// # Errors
+    /// As [`read_versioned`](Self::read_versioned).
+    #[doc(hidden)]
+    pub async fn read_start_if_changed(
+        &self,
+        key: &str,
+        known: Option<&ObjectVersion>,
+        limit: Option<usize>,
+    ) -> Result<Look> {
+        let found = match &self.backend {
+            Backend::Folder(folder) => self.on_disk(folder, key, |folder, key| folder.read_versioned(key)).await,
+            Backend::Bucket { store, .. } => {
+                let tag = known.and_then(|known| known.0.e_tag.clone());
+                let range = limit.map(|limit| GetRange::Bounded(0..limit as u64));
+                let options = GetOptions { if_none_match: tag.clone(), range, ..GetOptions::default() };
+                let read = async {
+                    let got = store.get_opts(&self.path(key)?, options).await?;
+                    let version = UpdateVersion { e_tag: got.meta.e_tag.clone(), version: got.meta.version.clone() };
+                    // A store that knows no such condition sends the object in any case.
+                    if tag.is_some() && version.e_tag == tag {
+                        return Ok(None);
+                    }
+                    Ok::<_, StoreError>(Some((got.bytes().await?, ObjectVersion(version))))
+                };
+                match read.await {
+                    Ok(Some(found)) => Ok(found),
+                    Ok(None) => return Ok(Look::Same),
+                    Err(StoreError::NotModified { .. }) if tag.is_some() => return Ok(Look::Same),
+                    Err(error) => Err(self.failed("reading", key, error)),
+                }
             }
+        };
+        match missing_is_none(found)? {
+            None => Ok(Look::Missing),
+            Some((_, ObjectVersion(UpdateVersion { e_tag: None, version: None }))) => Err(Error::unsupported(format!(
+                "{}: the store tells no version of {key}, so it cannot be changed safely; use another store",
+                self.place
+            ))),
+            Some((_, version)) if known == Some(&version) => Ok(Look::Same),
+            Some((bytes, version)) => Ok(Look::Other(bytes, version)),
         }
-        Ok(match self.read_versioned(key).await? {
-            None => Look::Missing,
-            Some((_, version)) if known == Some(&version) => Look::Same,
-            Some((bytes, version)) => Look::Other(bytes, version),
-        })
     }
 
     /// Writes an object if none is there, or if the one that is there has the version.
