@@ -2,10 +2,13 @@
 //!
 //! Files are matched by their SHA-256, and each copy gets a new ID. So the manifest may be older than the last one, or of an
 //! unrelated partition: no replaced ID returns, and a file whose deletes would have to be undone is copied again.
+//!
+//! A file with other columns is [converted](super::convert). That changes its bytes, so it is matched by a mark in its ID.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 use ancho_macros::async_trait;
@@ -14,6 +17,7 @@ use bytes::Bytes;
 use roaring::RoaringTreemap;
 use uuid::Uuid;
 
+use super::convert::Converter;
 use super::install::InstallOptions;
 use super::source::FileSource;
 use crate::error::{Error, Result};
@@ -35,7 +39,7 @@ use crate::stats::DataSummary;
 pub enum Difference {
     /// The rows are the same, and nothing is staged.
     None,
-    /// Some files have other columns than the files here, and nothing is staged.
+    /// The table has other columns than this one, and nothing is staged.
     Incompatible,
     /// The write is staged.
     Staged {
@@ -50,7 +54,7 @@ pub enum Difference {
 
 impl Partition {
     /// Stages the write that leaves exactly the rows of `wanted`, or none. `source` has its files. With `keys_repeat`, they may have
-    /// several rows of one primary key.
+    /// several rows of one primary key. Files that must be converted pass through the directory `scratch`.
     ///
     /// # Errors
     /// As [`stage_copy`](Self::stage_copy). A file is named as in `wanted`.
@@ -61,32 +65,42 @@ impl Partition {
         wanted: Option<&PartitionManifest>,
         keys_repeat: bool,
         source: Arc<dyn FileSource>,
+        scratch: &Path,
         options: &InstallOptions,
     ) -> Result<Difference> {
         let pin = self.pin(None)?;
         let here = pin.export().await?;
-        let mut files = Vec::new();
+        let (mut files, mut marks) = (Vec::new(), HashMap::new());
         if let Some(wanted) = wanted {
             wanted.check()?;
-            if !has_same_columns(&here, wanted)? {
+            if !has_same_columns(&here.schema()?, &wanted.schema()?) {
                 return Ok(Difference::Incompatible);
             }
-            files = live_files(wanted)?;
+            (files, marks) = (live_files(wanted)?, conversion_marks(&here, wanted)?);
         }
-        let plan = Plan::between(live_files(&here)?, files);
+        let plan = Plan::between(live_files(&here)?, files, &marks);
         let removed_rows = plan.removed_rows();
         if plan.copies.is_empty() && removed_rows == 0 {
             return Ok(Difference::None);
         }
         // No key is replaced, since the write deletes the former row by position. Without a rule the key index would be given up.
         let key_rule = (self.inner.unique_key().is_some() && !keys_repeat).then_some(KeyRule::LastArrival);
-        let (manifest, added) = plan.manifest(&here, write_id, key_rule)?;
-        let files = plan.copies.iter().map(|(id, original)| (*id, original.file.clone())).collect();
+        let (converted, copied): (Vec<_>, Vec<_>) =
+            plan.copies.iter().partition(|(_, original)| marks.contains_key(&original.file.id));
+        let mut converter = Converter::new(self, write_id);
+        if let Some(wanted) = wanted {
+            let ids: HashMap<Uuid, Uuid> = converted.iter().map(|(id, original)| (original.file.id, *id)).collect();
+            Box::pin(converter.convert((wanted, &ids), &source, scratch, options)).await?;
+        }
+        let (manifest, added) = plan.manifest(&here, &converter.files, write_id, key_rule)?;
+        // The converted ones are in place already.
+        let files = copied.iter().map(|(id, original)| (*id, original.file.clone())).collect();
         let originals = Arc::new(Originals { source, files });
         if let Err(error) = self.stage_copy(&manifest, Arc::clone(&originals) as _, options).await {
             self.remove_partial_copies(&manifest).await;
             return Err(originals.renamed(error));
         }
+        converter.keep();
         Ok(Difference::Staged { base_version: here.version, added, removed_rows })
     }
 
@@ -95,10 +109,12 @@ impl Partition {
     #[doc(hidden)]
     pub fn has_copies_of(&self, files: &[Uuid], rows: u64) -> bool {
         let originals: HashSet<u64> = files.iter().map(|id| id.as_u64_pair().1).collect();
+        let converted: HashSet<u64> = files.iter().map(|id| origin_mark(*id)).collect();
+        let is_copy = |lower: u64| originals.contains(&lower) || converted.contains(&(lower & ORIGIN));
         let state = self.inner.state.lock();
         let current = state.current();
         current.summary.rows == rows
-            && current.files.iter().all(|entry| originals.contains(&entry.file.id.as_u64_pair().1))
+            && current.files.iter().all(|entry| is_copy(entry.file.id.as_u64_pair().1))
     }
 
     /// The next attempt has other IDs, so it would not overwrite them.
@@ -142,22 +158,48 @@ fn stored_columns(manifest: &PartitionManifest, id: i64) -> Result<SchemaRef> {
     decode_schema(&schema.stored.as_ref().unwrap_or(&schema.columns).0).map_err(|detail| manifest.damaged(detail))
 }
 
-/// Whether every file of `wanted` could have been written here, and means the same in both.
-fn has_same_columns(here: &PartitionManifest, wanted: &PartitionManifest) -> Result<bool> {
+fn has_same_columns(a: &SchemaRef, b: &SchemaRef) -> bool {
     fn same_field((a, b): (&FieldRef, &FieldRef)) -> bool {
         a.name() == b.name() && a.data_type() == b.data_type() && a.is_nullable() == b.is_nullable()
     }
-    fn same(a: &SchemaRef, b: &SchemaRef) -> bool {
-        a.fields().len() == b.fields().len() && a.fields().iter().zip(b.fields().iter()).all(same_field)
-    }
-    let stored = stored_columns(here, here.schema_id)?;
-    let used: HashSet<i64> = wanted.files.iter().map(|file| file.schema_id).chain([wanted.schema_id]).collect();
-    for id in used {
-        if !same(&stored, &stored_columns(wanted, id)?) {
-            return Ok(false);
+    a.fields().len() == b.fields().len() && a.fields().iter().zip(b.fields().iter()).all(same_field)
+}
+
+/// The bits of a mark that stand for the original file. The others stand for the columns that it was read with, since a column
+/// that is dropped and added again changes its rows.
+const ORIGIN: u64 = 0xffff_ffff_0000_0000;
+
+/// It begins with the two bits of a UUID's variant.
+fn origin_mark(original: Uuid) -> u64 {
+    ((1 << 63) | (hash(original.as_bytes()) >> 2)) & ORIGIN
+}
+
+fn hash(bytes: &[u8]) -> u64 {
+    Checksum::of(bytes).0.iter().take(8).fold(0, |hash, byte| (hash << 8) | u64::from(*byte))
+}
+
+/// The files of `wanted` that could not have been written here, or would mean something else. Each has its mark: the lower half
+/// of the ID of a file that it is converted to.
+fn conversion_marks(here: &PartitionManifest, wanted: &PartitionManifest) -> Result<HashMap<Uuid, u64>> {
+    let (own, mut same) = (stored_columns(here, here.schema_id)?, HashSet::new());
+    for schema in &wanted.schemas {
+        if has_same_columns(&own, &stored_columns(wanted, schema.id)?) {
+            same.insert(schema.id);
         }
     }
-    Ok(same(&here.schema()?, &wanted.schema()?))
+    let ManifestSchema { columns, stored, defaults, .. } = schema_of(wanted, wanted.schema_id)?;
+    let blobs = [columns].into_iter().chain(stored).chain(defaults);
+    let read_as = hash(&blobs.flat_map(|blob| blob.0.iter().copied()).collect::<Vec<u8>>());
+    let is_same = |file: &ManifestFile| same.contains(&wanted.schema_id) && same.contains(&file.schema_id);
+    let mark = |file: &ManifestFile| origin_mark(file.id) | ((read_as ^ hash(&file.sha256.0)) & !ORIGIN);
+    Ok(wanted.files.iter().filter(|file| !is_same(file)).map(|file| (file.id, mark(file))).collect())
+}
+
+/// What a file here has in common with the one that it was made of.
+#[derive(PartialEq, Eq, Hash)]
+enum Likeness {
+    Bytes([u8; 32]),
+    Mark(u64),
 }
 
 /// What leads from the files here to the wanted ones.
@@ -171,21 +213,25 @@ struct Plan<'a> {
 }
 
 impl<'a> Plan<'a> {
-    fn between(here: Vec<LiveFile<'_>>, wanted: Vec<LiveFile<'a>>) -> Self {
+    fn between(here: Vec<LiveFile<'_>>, wanted: Vec<LiveFile<'a>>, marks: &HashMap<Uuid, u64>) -> Self {
+        let marked: HashSet<u64> = marks.values().copied().collect();
         // A table without a key may have the same bytes in several files.
-        let mut unmatched: HashMap<[u8; 32], Vec<LiveFile<'_>>> = HashMap::new();
+        let mut unmatched: HashMap<Likeness, Vec<LiveFile<'_>>> = HashMap::new();
         for own in here {
-            unmatched.entry(own.file.sha256.0).or_default().push(own);
+            let mark = marked.get(&own.file.id.as_u64_pair().1).copied();
+            unmatched.entry(mark.map_or(Likeness::Bytes(own.file.sha256.0), Likeness::Mark)).or_default().push(own);
         }
         let mut plan = Self { copies: Vec::new(), deletes: Vec::new(), mode: WriteMode::Overwrite };
         for other in wanted {
-            let equal = unmatched.entry(other.file.sha256.0).or_default();
+            let mark = marks.get(&other.file.id).copied();
+            let equal = unmatched.entry(mark.map_or(Likeness::Bytes(other.file.sha256.0), Likeness::Mark)).or_default();
             if let Some(at) = equal.iter().position(|own| own.deleted.is_subset(&other.deleted)) {
                 let own = equal.remove(at);
                 plan.deletes.push((own.file.id, other.deleted - own.deleted));
                 plan.mode = WriteMode::Append;
             } else {
-                plan.copies.push((id_of_copy(other.file.id), other));
+                let converted = |mark: u64| layout::new_file_id_sampled_as(Uuid::from_u64_pair(0, mark));
+                plan.copies.push((mark.map_or_else(|| id_of_copy(other.file.id), converted), other));
             }
         }
         for own in unmatched.into_values().flatten() {
@@ -204,6 +250,7 @@ impl<'a> Plan<'a> {
     fn manifest(
         &self,
         here: &PartitionManifest,
+        converted: &HashMap<Uuid, ManifestFile>,
         write_id: Uuid,
         key_rule: Option<KeyRule>,
     ) -> Result<(StagedManifest, DataSummary)> {
@@ -211,7 +258,7 @@ impl<'a> Plan<'a> {
         let mut added = DataSummary::empty(columns.fields().len());
         let (mut files, mut deletes) = (Vec::new(), Vec::new());
         for (id, original) in &self.copies {
-            let file = original.file;
+            let file = converted.get(id).unwrap_or(original.file);
             let statistics = decode_columns(&file.statistics.0, columns.fields().len());
             let columns = statistics.map_err(|detail| here.damaged(detail))?;
             let summary = DataSummary { rows: file.rows, deleted_rows: 0, bytes: file.bytes, files: 1, columns };

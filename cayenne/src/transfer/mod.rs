@@ -17,7 +17,7 @@
 //!
 //! * [`staged`] – the same for a staged write, which a replica stages too
 //! * `align` – a replica takes over how the rows of its version lie in files
-//! * `difference` – one write gives a partition the rows of another one's manifest
+//! * `difference` – one write gives a partition the rows of another one's manifest; `convert`: also of files with other columns
 //! * `cached` – a read-only cache of versions that are written elsewhere
 //! * `repair` – one corrupt file is replaced with a copy
 //!
@@ -27,6 +27,7 @@
 mod align;
 mod cached;
 mod cold;
+mod convert;
 mod difference;
 mod export;
 pub(crate) mod fetch;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use ancho_macros::async_trait;
-use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use arrow::array::{Array, ArrayRef, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field};
 use bytes::Bytes;
 use cayenne::{
@@ -52,7 +52,10 @@ async fn stage_from(
     let manifest = pin.export().await.unwrap();
     let source = Arc::new(Counted { pin: pin.clone(), bytes: AtomicU64::new(0), limit });
     let options = InstallOptions { range_bytes: 1 << 10, in_flight: 1, ..InstallOptions::default() };
-    let staged = to.stage_difference(write, Some(&manifest), false, Arc::clone(&source) as _, &options).await;
+    let scratch = tempfile::tempdir().unwrap();
+    let staged = to.stage_difference(write, Some(&manifest), false, Arc::clone(&source) as _, scratch.path(), &options);
+    let staged = Box::pin(staged).await;
+    assert_eq!(std::fs::read_dir(scratch.path()).unwrap().count(), 0);
     (staged, source.bytes.load(Ordering::SeqCst))
 }
 
@@ -62,7 +65,9 @@ async fn follow([mirror, replica]: [&Partition; 2], pin: &PinnedVersion) -> u64 
     let (staged, bytes) = stage_from(mirror, pin, write, u64::MAX).await;
     match staged.unwrap() {
         Difference::Staged { base_version, added, removed_rows } => {
-            assert_eq!((before + added.rows - removed_rows, added.bytes), (pin.summary().rows, bytes));
+            assert_eq!(before + added.rows - removed_rows, pin.summary().rows);
+            let is_altered = pin.export().await.unwrap().schemas.len() > 1;
+            assert!(is_altered || added.bytes == bytes);
             assert!(!replicate(mirror, replica, write).await.unwrap());
             mirror.publish(write, base_version + 1).await.unwrap();
             replica.publish(write, base_version + 1).await.unwrap();
@@ -150,24 +155,53 @@ async fn equal_files_are_told_apart_by_their_deletes() {
     assert_eq!(mirror.summary().rows, 19);
 }
 
+async fn alter(partition: &Partition, change: SchemaChange) {
+    let write = Uuid::new_v4();
+    partition.alter(write, change).await.unwrap();
+    partition.publish(write, partition.version() + 1).await.unwrap();
+}
+
+/// Counts the values of the second column that are not NULL.
+async fn names(partition: &Partition) -> usize {
+    let scan = cayenne::scan(&[partition.pin(None).unwrap()], &cayenne::ScanRequest::default()).unwrap();
+    run(scan).await.iter().map(|batch| batch.num_rows() - batch.column(1).null_count()).sum()
+}
+
 #[tokio::test]
-async fn files_of_other_columns_are_not_copied() {
-    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let publisher = table(dirs[0].path(), false);
-    put(&publisher, WriteMode::Append, &[numbers(0, 10)]).await;
-    let alter = async |change: SchemaChange| {
-        let write = Uuid::new_v4();
-        publisher.alter(write, change).await.unwrap();
-        publisher.publish(write, publisher.version() + 1).await.unwrap();
-    };
-    // The columns look as before, and the old file still has the dropped values.
-    alter(SchemaChange::Drop { path: vec!["name".to_owned()] }).await;
-    let field = Field::new("name", DataType::Utf8View, true);
-    alter(SchemaChange::Add { parent: Vec::new(), field, default: None }).await;
-    let mirror = create(dirs[1].path(), publisher.schema());
-    let (staged, bytes) = stage_from(&mirror, &publisher.pin(None).unwrap(), Uuid::new_v4(), u64::MAX).await;
-    assert_eq!((staged.unwrap(), bytes), (Difference::Incompatible, 0));
-    assert!(mirror.staged().is_empty());
+async fn files_of_other_columns_are_converted_once() {
+    for is_keyed in [false, true] {
+        let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let [publisher, mirror, replica] = [0, 1, 2].map(|at| table(dirs[at].path(), is_keyed));
+        let (copies, pin) = ([&mirror, &replica], || publisher.pin(None).unwrap());
+        put(&publisher, WriteMode::Append, &[numbers(0, 20_000)]).await;
+        delete(&publisher, |id| id == 5).await;
+        follow(copies, &pin()).await;
+
+        // The columns look as before, and the old files still have the dropped values.
+        let empty_names = async || {
+            alter(&publisher, SchemaChange::Drop { path: vec!["name".to_owned()] }).await;
+            let (staged, bytes) = stage_from(&mirror, &pin(), Uuid::new_v4(), u64::MAX).await;
+            assert_eq!((staged.unwrap(), bytes), (Difference::Incompatible, 0));
+            let field = Field::new("name", DataType::Utf8View, true);
+            alter(&publisher, SchemaChange::Add { parent: Vec::new(), field, default: None }).await;
+            assert_eq!(follow(copies, &pin()).await, publisher.summary().bytes);
+            assert_eq!((names(&mirror).await, names(&replica).await), (0, 0));
+        };
+        empty_names().await;
+        let loaded = publisher.summary().bytes;
+        put(&publisher, WriteMode::Append, &[numbers(20_000, 20_010)]).await;
+        assert_eq!(follow(copies, &pin()).await, publisher.summary().bytes - loaded);
+        delete(&publisher, |id| id % 3 == 0).await;
+        assert_eq!(follow(copies, &pin()).await, 0);
+        assert!(names(&mirror).await > 0 && names(&mirror).await == names(&publisher).await);
+        let files: Vec<Uuid> = pin().data_files().iter().map(|file| file.id).collect();
+        let rows = publisher.summary().rows;
+        assert!(replica.has_copies_of(&files, rows) && !replica.has_copies_of(&files[1..], rows));
+        if is_keyed {
+            assert_eq!(found(&mirror, vec![3, 5, 7, 20_000, 20_001]).await, [7, 20_000]);
+        }
+        empty_names().await;
+    }
 }
 
 #[tokio::test]

@@ -76,7 +76,7 @@ impl Ingest {
         match self.host.snapshots().stage_difference(&stored, request, part, stop).await? {
             Difference::None => Ok(None),
             Difference::Incompatible => Err(Error::unsupported(format!(
-                "{}: the files of the snapshot were written with other columns",
+                "{}: the snapshot has other columns",
                 assignment.place()
             ))),
             Difference::Staged { base_version, added, removed_rows } => {

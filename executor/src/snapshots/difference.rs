@@ -41,7 +41,7 @@ impl Snapshots {
         let source = Stoppable { source: self.file_source(&request.location, &request.folder)?, stop: stop.clone() };
         let (write, options) = (request.write.0, self.install_options());
         let staging =
-            partition.stage_difference(write, manifest.as_ref(), request.keys_repeat, Arc::new(source), &options);
+            partition.stage_difference(write, manifest.as_ref(), request.keys_repeat, Arc::new(source), &self.scratch, &options);
         Box::pin(staging).await.map_err(|error| match error {
             // The partition is at fault, not the snapshot.
             cayenne::Error::WriteConflict { .. } => from_storage("copying the files of a snapshot", error),
