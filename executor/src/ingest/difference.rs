@@ -73,7 +73,8 @@ impl Ingest {
         let stored = self.host.reached(partition, epoch, part.version, part.made_by).await?;
         // As on a follower, there is no open write that would tell a discard where to look.
         self.registry.replicate(request.write, partition);
-        match self.host.snapshots().stage_difference(&stored, request, part, stop).await? {
+        let options = self.host.partition_options();
+        match self.host.snapshots().stage_difference(&stored, request, part, options, stop).await? {
             Difference::None => Ok(None),
             Difference::Incompatible => Err(Error::unsupported(format!(
                 "{}: the snapshot has other columns",
@@ -85,7 +86,8 @@ impl Ingest {
                 metrics::counter!(metric::STAGED_BYTES).increment(added.bytes);
                 self.host.check_whole(partition, epoch)?;
                 let columns = columns::to_json(&added, added.rows)?;
-                Ok(Some(StagedDifference { partition, base_version, added_rows: added.rows, removed_rows, columns }))
+                let (added_rows, added_bytes) = (added.rows, added.bytes);
+                Ok(Some(StagedDifference { partition, base_version, added_rows, added_bytes, removed_rows, columns }))
             }
         }
     }

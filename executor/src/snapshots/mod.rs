@@ -130,11 +130,6 @@ impl Snapshots {
         self.files_through(location, folder, None)
     }
 
-    /// The same, as any source.
-    pub(crate) fn file_source(&self, location: &str, folder: &str) -> Result<Arc<dyn cayenne::FileSource>> {
-        Ok(self.files(location, folder)?)
-    }
-
     /// The store that a JSON text names.
     pub(crate) fn store(&self, location: &str) -> Result<SnapshotStore> {
         self.stores.get(location)

@@ -14,7 +14,7 @@ use ancho_common::{
 };
 use ancho_proto::v1::JournalEntry;
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
-use cayenne::{DiskCache, FileSource, InstallOptions, Partition, PartitionManifest, PartitionOptions, ScanRequest};
+use cayenne::{DiskCache, FileSource, InstallOptions, Partition, PartitionManifest, PartitionOptions, PinnedVersion, ScanRequest};
 use datafusion::{
     error::DataFusionError,
     execution::{RecordBatchStream, SendableRecordBatchStream, TaskContext},
@@ -105,13 +105,9 @@ struct PartReader {
 
 impl PartReader {
     async fn open(self: Arc<Self>, part: PartitionManifest) -> Result<SendableRecordBatchStream> {
-        let mut copy = Scratch { dir: self.scratch.join(Uuid::new_v4().to_string()), partition: None };
-        let source = Arc::clone(&self.source) as Arc<dyn FileSource>;
-        let installed = Partition::install(&copy.dir, &part, source, self.options.clone(), &self.install).await;
-        let partition = installed.map_err(|e| from_store(&self.doing, e))?;
-        copy.partition = Some(partition.clone());
-        Box::pin(replay(&partition, &self.entries, &self.source, &self.install)).await?;
-        let pin = partition.pin(None).map_err(|e| from_storage(&self.doing, e))?;
+        let journal = (&part, self.entries.as_slice());
+        let (copy, pin) =
+            Scratch::replayed(&self.scratch, journal, &self.source, &self.options, &self.install, &self.doing).await?;
         if !self.entries.is_empty() {
             check_part(&self.request, &pin.export().await.map_err(|e| from_storage(&self.doing, e))?)?;
         }
@@ -128,9 +124,30 @@ impl PartReader {
 }
 
 /// A directory that goes with whoever reads it.
-struct Scratch {
+pub(super) struct Scratch {
     dir: PathBuf,
     partition: Option<Partition>,
+}
+
+impl Scratch {
+    /// Installs a manifest below `scratch`, and pins the version that the entries lead to.
+    pub(super) async fn replayed(
+        scratch: &Path,
+        (manifest, entries): (&PartitionManifest, &[JournalEntry]),
+        source: &Arc<StoredFiles>,
+        options: &PartitionOptions,
+        install: &InstallOptions,
+        doing: &str,
+    ) -> Result<(Self, PinnedVersion)> {
+        let mut copy = Self { dir: scratch.join(Uuid::new_v4().to_string()), partition: None };
+        let files = Arc::clone(source) as Arc<dyn FileSource>;
+        let installed = Partition::install(&copy.dir, manifest, files, options.clone(), install).await;
+        let partition = installed.map_err(|e| from_store(doing, e))?;
+        copy.partition = Some(partition.clone());
+        Box::pin(replay(&partition, entries, source, install)).await?;
+        let pin = partition.pin(None).map_err(|e| from_storage(doing, e))?;
+        Ok((copy, pin))
+    }
 }
 
 impl Drop for Scratch {

@@ -31,7 +31,7 @@ use super::{
 use crate::{
     context::StatementContext,
     snapshot::contents::{Contents, head_after, head_of},
-    write::{WriteKind, difference::SnapshotFiles},
+    write::{WriteKind, difference::StoredVersion},
 };
 
 /// [`Applier::mirror`] for whoever is not part of a statement.
@@ -69,8 +69,8 @@ struct Published<'a> {
 }
 
 impl Published<'_> {
-    fn files<'s>(&'s self, contents: &'s Contents, layout: &'s PartitionSpec) -> SnapshotFiles<'s> {
-        SnapshotFiles { location: self.location, folder: self.folder, set: &contents.set, layout, former: None }
+    fn files(&self, contents: &Contents, layout: &PartitionSpec) -> Result<StoredVersion> {
+        StoredVersion::of_snapshot((self.location, self.folder), &contents.set, layout.clone())
     }
 
     /// The set of the snapshot whose rows a mirror has, if it can still be read.
@@ -150,8 +150,8 @@ impl Applier<'_> {
         }
         let (kind, at) = (WriteKind::Refresh(&taken), (table.id, table.version));
         let rows = if let Some(copied) = &layout.copied {
-            let former = published.served_set(table, served).await;
-            let files = SnapshotFiles { former: former.as_ref(), ..published.files(&contents, copied) };
+            let former = published.served_set(table, served).await.map(|set| set.partitions).unwrap_or_default();
+            let files = StoredVersion { former, ..published.files(&contents, copied)? };
             Box::pin(self.copy_published(kind, at, &files, &contents)).await?
         } else {
             self.load_published(kind, at, &contents).await?
@@ -268,7 +268,7 @@ impl Applier<'_> {
         let table = layout.new_table(name.clone(), Arc::clone(&contents.schema), taken.clone())?;
         let kind = WriteKind::Refresh(&taken);
         let rows = if let Some(copied) = &layout.copied {
-            let files = published.files(&contents, copied);
+            let files = published.files(&contents, copied)?;
             Box::pin(self.create(table, former, |id| self.copy_published(kind, (id, 0), &files, &contents))).await?
         } else {
             self.create(table, former, |id| self.load_published(kind, (id, 0), &contents)).await?
@@ -287,12 +287,12 @@ impl Applier<'_> {
         Ok(done(spec, "waiting", 0))
     }
 
-    /// As [`load_published`](Self::load_published), by copying the files that the table lacks, if they have its columns.
+    /// As [`load_published`](Self::load_published), by copying the files that the table lacks, where that is possible.
     async fn copy_published(
         &self,
         kind: WriteKind<'_>,
         (table, version): (TableId, u64),
-        files: &SnapshotFiles<'_>,
+        files: &StoredVersion,
         contents: &Contents,
     ) -> Result<u64> {
         let copied = self.engine().attempts(|state, _| async move {

@@ -1,14 +1,16 @@
-//! Opens snapshots and former versions for the planner.
+//! Opens snapshots and former versions for the planner, and finds the files of a former version.
 use std::sync::Arc;
 
 use ancho_common::{
     clock::now_ms,
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::TableId,
     notice::Notices,
+    plan::difference_call::StoredPart,
 };
 use ancho_control::state::{ClusterState, Table, undo::Point};
 use ancho_planner::catalog::past::{Lookup, Past, PastOpener, PastTables};
+use arrow::datatypes::SchemaRef;
 use chrono::DateTime;
 use futures::future::BoxFuture;
 use uuid::Uuid;
@@ -27,6 +29,30 @@ pub(crate) fn tables(state: &Arc<ClusterState>, notices: &Notices) -> Arc<PastTa
 pub(crate) fn snapshot_id(text: &str) -> Result<Uuid> {
     Uuid::parse_str(text)
         .map_err(|_| Error::invalid(format!("{text:?} is no id of a snapshot; system.snapshots lists those that are")))
+}
+
+/// A former version as the journals of its table have it.
+pub(crate) struct Journaled {
+    /// The table, or the former layout of it, that has these partitions.
+    pub(crate) layout: Arc<Table>,
+    pub(crate) schema: SchemaRef,
+    pub(crate) parts: Vec<StoredPart>,
+}
+
+/// `None` if the journals do not have this version, or cannot be read now; the executors may still keep it.
+pub(crate) async fn journaled(state: &ClusterState, table: &Table, version: u64) -> Result<Option<Journaled>> {
+    let point = Point::Version(version);
+    let owner = state.layout_at(table, point)?.map_or(table, |(former, _)| former.as_ref());
+    let Some(layout) = state.stored_table(owner.id).filter(|_| state.keeps_history(table)) else { return Ok(None) };
+    let found = match table_at(state, owner, point, now_ms()).await {
+        Err(error) if matches!(error.kind, ErrorKind::NotFound | ErrorKind::Unavailable | ErrorKind::Corrupt) => {
+            tracing::debug!(table = %table.name, version, %error, "the files of a former version are not at hand");
+            return Ok(None);
+        }
+        found => found?,
+    };
+    let parts = found.files(&state.cluster_id, layout);
+    Ok(parts.map(|parts| Journaled { layout: Arc::clone(layout), schema: found.schema, parts }))
 }
 
 #[derive(Debug)]

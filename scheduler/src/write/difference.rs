@@ -1,4 +1,4 @@
-//! Gives a table the rows of a snapshot that has its layout. No row is decoded: each primary stages the files and deletes that
+//! Gives a table the rows of a snapshot or a former version that has its layout. Each primary stages the files and deletes that
 //! its partition lacks, and these are committed like any other write.
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -12,7 +12,7 @@ use ancho_common::{
     node_calls::{self, decode, encode},
     partition::{PartitionKey, PartitionSpec, auto::AutoLayout},
     plan::{
-        difference_call::{DIFFERENCE_CALL, DifferenceReply, DifferenceRequest, StagedDifference, WantedPart},
+        difference_call::{DIFFERENCE_CALL, DifferenceReply, DifferenceRequest, StagedDifference, StoredPart, WantedPart},
         router::{Route, SentRows},
     },
     snapshot::{SetPartition, SnapshotLocation, SnapshotSet},
@@ -38,22 +38,50 @@ use super::{
 /// The longest that an executor may take for its files.
 const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// A snapshot whose files are copied.
-pub(crate) struct SnapshotFiles<'a> {
-    pub(crate) location: &'a SnapshotLocation,
-    pub(crate) folder: &'a str,
-    pub(crate) set: &'a SnapshotSet,
+/// A snapshot or a former version whose files are copied.
+pub(crate) struct StoredVersion {
+    pub(crate) parts: Vec<StoredPart>,
     /// How its rows are partitioned: as the table's are, or in more numbered partitions.
-    pub(crate) layout: &'a PartitionSpec,
-    /// The snapshot whose rows the table has now, if that is known. Manifests that both have are not read.
-    pub(crate) former: Option<&'a SnapshotSet>,
+    pub(crate) layout: PartitionSpec,
+    /// It may have several rows of one primary key.
+    pub(crate) keys_repeat: bool,
+    /// The partitions of the snapshot whose rows the table has now, if that is known. Manifests that both have are not read.
+    pub(crate) former: Vec<SetPartition>,
+}
+
+impl StoredVersion {
+    pub(crate) fn of_snapshot(
+        (location, folder): (&SnapshotLocation, &str),
+        set: &SnapshotSet,
+        layout: PartitionSpec,
+    ) -> Result<Self> {
+        let location = serde_json::to_string(location).map_err(|e| Error::internal(e.to_string()))?;
+        let stored = |part: &SetPartition| StoredPart {
+            location: location.clone(),
+            folder: folder.to_owned(),
+            part: part.clone(),
+            journal: Vec::new(),
+        };
+        let keys_repeat = !TableOptions::parse(&set.params).detects_conflicts;
+        Ok(Self { parts: set.partitions.iter().map(stored).collect(), layout, keys_repeat, former: Vec::new() })
+    }
+
+    fn rows(&self) -> u64 {
+        self.parts.iter().map(|stored| stored.part.rows).sum()
+    }
+
+    /// The partitions that have rows.
+    fn by_key(&self) -> BTreeMap<PartitionKey, &StoredPart> {
+        let filled = self.parts.iter().filter(|stored| stored.part.rows > 0);
+        filled.map(|stored| (canonical(&stored.part.key), stored)).collect()
+    }
 }
 
 /// A partition that has rows, or gets some.
 struct Affected<'a> {
     partition: &'a Partition,
     route: Route,
-    stored: Option<&'a SetPartition>,
+    stored: Option<&'a StoredPart>,
 }
 
 impl Writer {
@@ -64,7 +92,7 @@ impl Writer {
     pub(crate) async fn copy_files(
         &self,
         table: &Table,
-        snapshot: &SnapshotFiles<'_>,
+        snapshot: &StoredVersion,
         kind: WriteKind<'_>,
         caller: &Caller,
     ) -> Result<u64> {
@@ -74,10 +102,10 @@ impl Writer {
             WriteKind::Refresh(dataset) if based_on.is_some() => WriteKind::Extend(dataset),
             other => other,
         };
-        let stored = by_key(Some(snapshot.set));
-        let state = Box::pin(self.with_partitions(table, snapshot.layout, &stored)).await?;
+        let stored = snapshot.by_key();
+        let state = Box::pin(self.with_partitions(table, &snapshot.layout, &stored)).await?;
         let table = state.tables.get(&table.id).filter(|now| now.schema_version == table.schema_version);
-        let table = table.filter(|now| now.partition_spec == *snapshot.layout);
+        let table = table.filter(|now| now.partition_spec == snapshot.layout);
         let table = table.ok_or_else(|| Error::conflict("the table was changed while a snapshot was loaded"))?;
         let mut affected = BTreeMap::new();
         for partition in table.partitions.values() {
@@ -94,19 +122,17 @@ impl Writer {
         let request = DifferenceRequest {
             write: target.write_id,
             schema_version: table.schema_version,
-            location: serde_json::to_string(snapshot.location).map_err(|e| Error::internal(e.to_string()))?,
-            folder: snapshot.folder.to_owned(),
-            keys_repeat: !TableOptions::parse(&snapshot.set.params).detects_conflicts,
+            keys_repeat: snapshot.keys_repeat,
             parts: Vec::new(),
         };
-        let staging = self.stage_differences(&request, &affected, snapshot.former);
+        let staging = self.stage_differences(&request, &affected, &snapshot.former);
         let parts = caller.await_store(Box::pin(staging)).await?;
-        check_rows(table, &parts, snapshot.set)?;
+        check_rows(table, &parts, snapshot.rows())?;
         let sent: BTreeMap<PartitionId, SentRows> = parts
             .iter()
             .filter_map(|part| Some((part.partition, SentRows::none(affected.get(&part.partition)?.route.clone()))))
             .collect();
-        let commit = Commit { based_on, ..Commit::new(kind, asked_by(caller, snapshot.set.rows)) };
+        let commit = Commit { based_on, ..Commit::new(kind, asked_by(caller, snapshot.rows())) };
         self.commit(&target, &sent, parts, (&commit, None), &mut staged, caller).boxed().await
     }
 
@@ -115,7 +141,7 @@ impl Writer {
         &self,
         table: &Table,
         layout: &PartitionSpec,
-        stored: &BTreeMap<PartitionKey, &SetPartition>,
+        stored: &BTreeMap<PartitionKey, &StoredPart>,
     ) -> Result<Arc<ClusterState>> {
         let present: HashSet<PartitionKey> = table.partitions.values().map(|own| canonical(&own.key)).collect();
         let mut missing: Vec<PartitionKey> = match layout.auto_layout() {
@@ -139,19 +165,19 @@ impl Writer {
         &self,
         request: &DifferenceRequest,
         affected: &BTreeMap<PartitionId, Affected<'_>>,
-        former: Option<&SnapshotSet>,
+        former: &[SetPartition],
     ) -> Result<Vec<StagedPart>> {
-        let former = by_key(former);
+        let former: BTreeMap<_, _> = former.iter().map(|part| (canonical(&part.key), &part.manifest)).collect();
         let mut by_owner: HashMap<String, DifferenceRequest> = HashMap::new();
         for Affected { partition, route, stored } in affected.values() {
-            let before = former.get(&canonical(&partition.key)).map(|part| &part.manifest);
+            let before = former.get(&canonical(&partition.key)).copied();
             by_owner.entry(route.url.clone()).or_insert_with(|| request.clone()).parts.push(WantedPart {
                 partition: partition.id,
                 epoch: route.epoch,
                 version: partition.version,
                 made_by: partition.commits.last().map(|commit| commit.write_id),
                 stored: stored.cloned(),
-                is_unchanged: before == stored.map(|part| &part.manifest),
+                is_unchanged: before == stored.map(|stored| &stored.part.manifest),
             });
         }
         let mut calls = Vec::with_capacity(by_owner.len());
@@ -184,12 +210,6 @@ pub(crate) fn with_layout(mut table: NewTable, layout: &PartitionSpec) -> Result
     Ok(table)
 }
 
-/// The partitions of a snapshot that have rows.
-fn by_key(set: Option<&SnapshotSet>) -> BTreeMap<PartitionKey, &SetPartition> {
-    let filled = set.into_iter().flat_map(|set| &set.partitions).filter(|part| part.rows > 0);
-    filled.map(|part| (canonical(&part.key), part)).collect()
-}
-
 /// A table that grew from one partition keeps its empty key for number 0, and only one of the two tables may have.
 fn canonical(key: &PartitionKey) -> PartitionKey {
     if key.0.is_empty() { AutoLayout::key(0) } else { key.clone() }
@@ -206,14 +226,15 @@ fn staged_part(
     if difference.base_version != partition.version {
         return Err(Error::conflict(format!("partition {id} was written while a snapshot was loaded")));
     }
+    // A commit only adds bytes, and the files of a compaction replace others.
+    let growth = stored.map_or(0, |stored| stored.part.bytes).saturating_sub(partition.bytes);
     Ok(StagedPart {
         partition: id,
         epoch: route.epoch,
         executor: route.executor.clone(),
         incarnation: incarnation.to_owned(),
         rows: difference.added_rows,
-        // A commit only adds bytes, and the files of a compaction replace others.
-        bytes: stored.map_or(0, |stored| stored.bytes).saturating_sub(partition.bytes),
+        bytes: if partition.version == 0 { difference.added_bytes } else { growth },
         columns: serde_json::from_str(&difference.columns)
             .map_err(|e| Error::internal(format!("statistics of partition {id} cannot be read: {e}")))?,
         deleted: difference.removed_rows,
@@ -223,10 +244,10 @@ fn staged_part(
 }
 
 /// A partition of the set that the table has no place for, or that occurs twice, must not go missing silently.
-fn check_rows(table: &Table, parts: &[StagedPart], set: &SnapshotSet) -> Result<()> {
+fn check_rows(table: &Table, parts: &[StagedPart], expected: u64) -> Result<()> {
     let rows = parts.iter().fold(table.rows(), |rows, part| (rows + part.rows).saturating_sub(part.deleted));
-    if rows == set.rows {
+    if rows == expected {
         return Ok(());
     }
-    Err(Error::unsupported(format!("the files would give table {} {rows} rows instead of {}", table.name, set.rows)))
+    Err(Error::unsupported(format!("the files would give table {} {rows} rows instead of {expected}", table.name)))
 }

@@ -1,8 +1,9 @@
-//! The named call that has primaries stage what their partitions lack of a snapshot. From cluster version 4 on.
+//! The named call that has primaries stage what their partitions lack of a snapshot or a former version. From cluster version 4 on.
 use ancho_core::{
     ids::{PartitionId, WriteId},
-    snapshot::SetPartition,
+    snapshot::{SetPartition, StoredObject},
 };
+use ancho_proto::v1::JournalEntry;
 use serde::{Deserialize, Serialize};
 
 /// Takes a [`DifferenceRequest`] and answers a [`DifferenceReply`]. `Unsupported` means that the files cannot be copied as they are.
@@ -13,10 +14,6 @@ pub const DIFFERENCE_CALL: &str = "StageDifference";
 pub struct DifferenceRequest {
     pub write: WriteId,
     pub schema_version: u64,
-    /// Where the snapshot is, as JSON.
-    pub location: String,
-    /// The folder of its table there.
-    pub folder: String,
     /// The snapshot may have several rows of one primary key.
     pub keys_repeat: bool,
     pub parts: Vec<WantedPart>,
@@ -31,9 +28,44 @@ pub struct WantedPart {
     pub version: u64,
     pub made_by: Option<WriteId>,
     /// `None` for no rows.
-    pub stored: Option<SetPartition>,
+    pub stored: Option<StoredPart>,
     /// The snapshot that was loaded last has the same manifest.
     pub is_unchanged: bool,
+}
+
+/// A version of a partition in a snapshot or a journal.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct StoredPart {
+    /// Where it is, as JSON.
+    pub location: String,
+    /// The folder of its data files there.
+    pub folder: String,
+    /// Of a journal it has the checkpoint's manifest, and neither bytes nor files.
+    pub part: SetPartition,
+    /// What leads from that manifest to the version.
+    pub journal: Vec<JournalStep>,
+}
+
+/// A [`JournalEntry`] as JSON.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct JournalStep {
+    write_id: String,
+    manifest: Option<StoredObject>,
+    column_change: String,
+}
+
+impl From<JournalEntry> for JournalStep {
+    fn from(entry: JournalEntry) -> Self {
+        let manifest = entry.manifest.as_ref().map(Into::into);
+        Self { write_id: entry.write_id, manifest, column_change: entry.column_change }
+    }
+}
+
+impl From<JournalStep> for JournalEntry {
+    fn from(step: JournalStep) -> Self {
+        let manifest = step.manifest.as_ref().map(Into::into);
+        Self { write_id: step.write_id, manifest, column_change: step.column_change }
+    }
 }
 
 /// The parts that differ.
@@ -49,6 +81,7 @@ pub struct StagedDifference {
     pub partition: PartitionId,
     pub base_version: u64,
     pub added_rows: u64,
+    pub added_bytes: u64,
     pub removed_rows: u64,
     /// The statistics of the added rows, as JSON.
     pub columns: String,

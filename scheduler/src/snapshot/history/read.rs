@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
-    plan::snapshot_scan::{SnapshotPart, SnapshotSource},
-    snapshot::{SnapshotLocation, SnapshotStore, head::before, names},
+    plan::{difference_call::StoredPart, snapshot_scan::{SnapshotPart, SnapshotSource}},
+    snapshot::{SetPartition, SnapshotLocation, SnapshotStore, head::before, names},
 };
 use ancho_control::{
     sessions::stored::replayed,
@@ -29,7 +29,7 @@ pub(in crate::snapshot) struct Found {
     /// No commit that an asynchronous journal skipped can lie between it and the point.
     pub(in crate::snapshot) is_exact: bool,
     pub(super) parts: Vec<Part>,
-    schema: SchemaRef,
+    pub(in crate::snapshot) schema: SchemaRef,
     /// The table that has the parts, unless its columns have changed since.
     layout: Option<Arc<Table>>,
 }
@@ -53,6 +53,26 @@ impl Found {
         let (table, schema) = (table.name.to_string(), Arc::clone(&self.schema));
         let source = SnapshotSource { table, location: String::new(), folder: String::new(), schema, parts };
         PublishedTable::of_journals(source, Arc::new(journals)).partitioned_as(self.layout.clone())
+    }
+
+    /// Where the files of the parts with rows are. `None` unless all are in journals and belong to `table`.
+    pub(in crate::snapshot) fn files(&self, cluster_id: &str, table: &Table) -> Option<Vec<StoredPart>> {
+        let stored = |Part { id, span, journal }: &Part| {
+            let journal = journal.as_ref()?;
+            let part = SetPartition {
+                partition: *id,
+                key: table.partitions.get(id)?.key.clone(),
+                version: span.version,
+                manifest: journal.checkpoint.manifest.clone(),
+                rows: span.rows,
+                bytes: 0,
+                files: Vec::new(),
+            };
+            let replay = replayed(journal, &names::journal(cluster_id, *id));
+            let journal = replay.journal.into_iter().map(Into::into).collect();
+            Some(StoredPart { location: replay.location, folder: replay.folder, part, journal })
+        };
+        self.parts.iter().filter(|part| part.span.rows > 0).map(stored).collect()
     }
 }
 

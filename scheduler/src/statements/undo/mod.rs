@@ -1,6 +1,6 @@
 //! Statements that undo a mistake or give that up: `UNDROP`, `RESTORE`, `PURGE` and the cluster's retention.
 pub(crate) mod columns;
-mod copied_snapshot;
+mod copied_files;
 pub(super) mod parse;
 pub(crate) mod restore;
 

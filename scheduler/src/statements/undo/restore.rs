@@ -30,7 +30,7 @@ use uuid::Uuid;
 
 use super::{
     columns::{Drops, changes_between, changes_since, fitted},
-    copied_snapshot::CopiedSnapshot,
+    copied_files::CopiedFiles,
 };
 use crate::{
     context::StatementContext,
@@ -138,9 +138,9 @@ async fn as_new(
         caller.await_store(time_travel::open(attempt.session(), name, moment).boxed()).await?
     };
     let mut new = definition(&state, &past, to, engine.is_admin())?;
-    let copied = caller.await_store(CopiedSnapshot::find(&state, name, &past, &new).boxed()).await?;
-    if let Some(snapshot) = &copied {
-        new = snapshot.lay_out(new)?;
+    let copied = caller.await_store(CopiedFiles::find(&state, name, &past, &new).boxed()).await?;
+    if let Some(files) = &copied {
+        new = files.lay_out(new)?;
     }
     let Begun::Load(load) = engine.begin_table(new).await? else {
         return Err(Error::internal("a table that was to be created was kept"));
@@ -153,8 +153,8 @@ async fn as_new(
         engine.writer().write(&attempt, &state, table, plan, WriteKind::Fill, caller).await
     });
     let filled = async {
-        if let Some(snapshot) = &copied
-            && let Some(rows) = snapshot.fill(engine, id, caller).boxed().await?
+        if let Some(files) = &copied
+            && let Some(rows) = files.fill(engine, id, caller).boxed().await?
         {
             return Ok(rows);
         }
