@@ -113,8 +113,7 @@ impl Partition {
         let is_copy = |lower: u64| originals.contains(&lower) || converted.contains(&(lower & ORIGIN));
         let state = self.inner.state.lock();
         let current = state.current();
-        current.summary.rows == rows
-            && current.files.iter().all(|entry| is_copy(entry.file.id.as_u64_pair().1))
+        current.summary.rows == rows && current.files.iter().all(|entry| is_copy(entry.file.id.as_u64_pair().1))
     }
 
     /// The next attempt has other IDs, so it would not overwrite them.

@@ -76,10 +76,9 @@ impl Ingest {
         let options = self.host.partition_options();
         match self.host.snapshots().stage_difference(&stored, request, part, options, stop).await? {
             Difference::None => Ok(None),
-            Difference::Incompatible => Err(Error::unsupported(format!(
-                "{}: the snapshot has other columns",
-                assignment.place()
-            ))),
+            Difference::Incompatible => {
+                Err(Error::unsupported(format!("{}: the snapshot has other columns", assignment.place())))
+            }
             Difference::Staged { base_version, added, removed_rows } => {
                 self.host.note_staged(partition, request.write, epoch);
                 metrics::counter!(metric::STAGED_ROWS).increment(added.rows);

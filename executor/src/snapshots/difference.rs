@@ -64,7 +64,12 @@ impl Snapshots {
         })
     }
 
-    async fn open_stored(&self, partition: &Partition, stored: &StoredPart, options: &PartitionOptions) -> Result<Opened> {
+    async fn open_stored(
+        &self,
+        partition: &Partition,
+        stored: &StoredPart,
+        options: &PartitionOptions,
+    ) -> Result<Opened> {
         let StoredPart { location, folder, part, journal } = stored;
         // A cache without room, so that a replay leaves the large files in the store.
         let cache = (!journal.is_empty()).then(|| DiskCache::new(Arc::clone(&self.stores) as _));

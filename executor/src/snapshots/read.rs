@@ -14,7 +14,9 @@ use ancho_common::{
 };
 use ancho_proto::v1::JournalEntry;
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
-use cayenne::{DiskCache, FileSource, InstallOptions, Partition, PartitionManifest, PartitionOptions, PinnedVersion, ScanRequest};
+use cayenne::{
+    DiskCache, FileSource, InstallOptions, Partition, PartitionManifest, PartitionOptions, PinnedVersion, ScanRequest,
+};
 use datafusion::{
     error::DataFusionError,
     execution::{RecordBatchStream, SendableRecordBatchStream, TaskContext},

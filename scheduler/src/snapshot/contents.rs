@@ -6,7 +6,13 @@ use ancho_common::{
     partition::PartitionSpec,
     plan::snapshot_scan::{SnapshotPart, SnapshotSource},
     schema,
-    snapshot::{Head, HeadEntry, Served, SnapshotLocation, SnapshotSet, SnapshotStore, names, reader::{self, Choice}, set::sha256_hex, store::Look, summary::{self, SUMMARY_BYTES}},
+    snapshot::{
+        Head, HeadEntry, Served, SnapshotLocation, SnapshotSet, SnapshotStore, names,
+        reader::{self, Choice},
+        set::sha256_hex,
+        store::Look,
+        summary::{self, SUMMARY_BYTES},
+    },
 };
 use ancho_planner::catalog::published::PublishedTable;
 use arrow::datatypes::SchemaRef;

@@ -258,8 +258,7 @@ impl Publisher {
         let cluster_id = self.node.state().cluster_id.clone();
         let set = set_of(snapshot_id, &cluster_id, &table, partitions, lease.epoch());
         let is_v4 = self.node.state().cluster_version() >= ClusterVersion::V4;
-        let bytes =
-            Bytes::from(if is_v4 { set.encode_with_layout(&table.partition_spec) } else { set.encode() }?);
+        let bytes = Bytes::from(if is_v4 { set.encode_with_layout(&table.partition_spec) } else { set.encode() }?);
         let object = StoredObject::of(names::set(folder, snapshot_id), &bytes);
         uploaded_bytes += object.bytes;
         store.write(&object.key, bytes).await?;

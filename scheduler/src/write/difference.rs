@@ -12,7 +12,9 @@ use ancho_common::{
     node_calls::{self, decode, encode},
     partition::{PartitionKey, PartitionSpec, auto::AutoLayout},
     plan::{
-        difference_call::{DIFFERENCE_CALL, DifferenceReply, DifferenceRequest, StagedDifference, StoredPart, WantedPart},
+        difference_call::{
+            DIFFERENCE_CALL, DifferenceReply, DifferenceRequest, StagedDifference, StoredPart, WantedPart,
+        },
         router::{Route, SentRows},
     },
     snapshot::{SetPartition, SnapshotLocation, SnapshotSet},

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use ancho_benchmarks::s3::proxy::Traffic;
-use ancho_common::error::ErrorKind;
+use ancho_common::snapshot::{Head, HeadEntry};
 use ancho_integration::{
     Client,
     client::{first_column, sorted_rows},
@@ -13,8 +13,9 @@ use ancho_integration::{
     turns, wait_until,
 };
 use anyhow::{Context, ensure};
+use uuid::Uuid;
 
-use super::{PATIENCE, number};
+use super::{PATIENCE, number, wait_for_rows};
 
 /// What a refresh may read besides data files.
 const METADATA: u64 = 60_000;
@@ -49,7 +50,7 @@ impl Pair {
         Ok(Self { proxy, publishing, reading, publisher, mirror, acceleration })
     }
 
-    /// Creates the publisher's table, which compacts only when it is told to.
+    /// Creates the publisher's table, which compacts only when it is told to, and its mirror.
     async fn create(&self, key: &str, options: &str, partitioning: &str) -> anyhow::Result<()> {
         let options = format!(
             "snapshots_location = '{}', durability = 'local', reorder = 'off', cayenne_compaction_trigger_files = 1000, \
@@ -57,7 +58,14 @@ impl Pair {
             location()
         );
         let sql = format!("CREATE TABLE t (k BIGINT {key}, s VARCHAR, v BIGINT) WITH ({options}) {partitioning}");
-        self.publisher.update(&sql).await?;
+        let before = self.proxy.traffic();
+        self.change(&sql).await?;
+        // The leader checks a new mirror once, which would count towards the next refresh. Each of the two reads twice.
+        let reads = wait_until("the leader's first check", PATIENCE, || async {
+            Ok(Some((self.proxy.traffic() - before).reads).filter(|reads| *reads >= 4))
+        });
+        let reads = reads.await?;
+        ensure!(reads == 4, "{reads} reads of an empty table");
         Ok(())
     }
 
@@ -69,20 +77,20 @@ impl Pair {
         self.refresh(&rows(&self.publisher, "SELECT * FROM t").await?).await.with_context(|| script.to_owned())
     }
 
-    async fn refresh(&self, expected: &[Vec<String>]) -> anyhow::Result<Traffic> {
+    async fn apply(&self, interval: &str) -> anyhow::Result<()> {
         let spec = format!(
             "datasets: [{{name: t, from: '{}', params: {{file_format: snapshot}}, \
-             acceleration: {{refresh_check_interval: 1h{}}}}}]",
+             acceleration: {{refresh_check_interval: {interval}{}}}}}]",
             location(),
             self.acceleration
         );
+        self.mirror.apply(&spec).await?;
+        Ok(())
+    }
+
+    async fn refresh(&self, expected: &[Vec<String>]) -> anyhow::Result<Traffic> {
         let before = self.proxy.traffic();
-        // The leader's first look may come between.
-        let applied = wait_until("a refresh", PATIENCE, || async {
-            let applied = self.mirror.apply(&spec).await;
-            Ok(Some(applied).filter(|applied| !applied.as_ref().is_err_and(|f| f.kind() == ErrorKind::Conflict)))
-        });
-        applied.await??;
+        self.apply("1h").await?;
         let read = self.proxy.traffic() - before;
         let found = rows(&self.mirror, "SELECT * FROM t").await?;
         ensure!(
@@ -103,10 +111,10 @@ impl Pair {
         Ok(read)
     }
 
-    /// One new row costs the head, two sets, one manifest and one file; twice if the leader looks at the same time.
+    /// One new row costs the start of the head, two sets, one manifest and one file.
     async fn insert_one(&self, key: i64) -> anyhow::Result<()> {
         let read = self.change(&format!("INSERT INTO t (k) VALUES ({key})")).await?;
-        ensure!(read.downloaded < METADATA && read.reads <= 16 && read.lists == 0, "key {key}: {read:?}");
+        ensure!(read.downloaded < METADATA && read.reads == 5 && read.lists == 0, "key {key}: {read:?}");
         Ok(())
     }
 
@@ -135,6 +143,11 @@ fn location() -> String {
     format!("s3://{}/published", S3Server::BUCKET)
 }
 
+/// A column of `system.tables`.
+async fn figure(client: &Client, column: &str, table: &str) -> anyhow::Result<i64> {
+    number(client, &format!("SELECT CAST({column} AS BIGINT) FROM system.tables WHERE table_name = '{table}'")).await
+}
+
 async fn rows(client: &Client, sql: &str) -> anyhow::Result<Vec<Vec<String>>> {
     sorted_rows(&client.query(sql).await.with_context(|| sql.to_owned())?)
 }
@@ -153,6 +166,9 @@ fn a_replicated_mirror_of_a_keyed_table_reads_only_what_changed() {
         let look_ups = "SELECT * FROM t WHERE k IN (1, 2, 3, 13, 20001) UNION ALL SELECT * FROM t WHERE v = 1000";
 
         pair.insert_one(20_001).await?;
+        // A file that has lost its last row must not make its partition look changed.
+        pair.small_change("INSERT INTO t VALUES (20001, 'upsert', 0)").await?;
+        pair.insert_one(20_005).await?;
         pair.small_change("DELETE FROM t WHERE k % 10 = 3").await?;
         pair.small_change("UPDATE t SET s = 'new', v = 1000 WHERE k = 1; INSERT INTO t VALUES (2, 'upsert', 1000)")
             .await?;
@@ -203,8 +219,9 @@ fn a_mirror_follows_changes_of_layout_and_columns() {
         pair.same_layout().await?;
         pair.insert_one(20_001).await?;
 
-        // The old files lack the column, so the rows are rewritten, into other numbered partitions.
         pair.change("ALTER TABLE t ADD COLUMN more BIGINT DEFAULT 7").await?;
+        pair.same_layout().await?;
+        pair.insert_one(20_005).await?;
         pair.change("DELETE FROM t WHERE k % 10 = 3; OPTIMIZE TABLE t").await?;
         pair.same_layout().await?;
         pair.insert_one(20_002).await?;
@@ -223,7 +240,10 @@ fn a_mirror_follows_changes_of_layout_and_columns() {
         pair.same_layout().await?;
 
         pair.change("ALTER TABLE t RENAME COLUMN s TO text").await?;
-        pair.change("UPDATE t SET text = 'renamed' WHERE k = 1").await?;
+        pair.small_change("UPDATE t SET text = 'renamed' WHERE k = 1").await?;
+        // The sets of a hundred partitions are larger.
+        let read = pair.small_change("INSERT INTO t (k) VALUES (20006)").await?;
+        ensure!(read.reads == 5, "{read:?}");
         let restore = format!("RESTORE TABLE t FROM SNAPSHOT '{}' AS u", pair.newest_snapshot().await?);
         pair.publisher.update(&restore).await?;
         ensure!(rows(&pair.publisher, "SELECT * FROM u").await? == rows(&pair.mirror, "SELECT * FROM t").await?);
@@ -258,5 +278,142 @@ fn a_mirror_does_not_compact_and_grows_only_with_its_publisher() {
         pair.same_answer(partitions).await?;
         pair.same_layout().await?;
         pair.stop().await
+    });
+}
+
+#[test]
+fn a_refresh_does_not_read_the_list_of_snapshots() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = S3Server::start().await?;
+        let pair = Pair::start(&server, "").await?;
+        pair.create("PRIMARY KEY", "", "").await?;
+        pair.change(&format!("INSERT INTO t {ROWS}")).await?;
+
+        // A thousand snapshots more, in a head as release ca846580 writes it.
+        pair.publisher.update("INSERT INTO t (k) VALUES (0)").await?;
+        pair.publisher.update("CREATE SNAPSHOT OF t").await?;
+        let key = "published/v1/dataset=t/metadata.json";
+        let mut head = Head::decode(&server.read(key).await?)?;
+        let older = (0..1000).map(|_| HeadEntry { id: Uuid::new_v4(), ..head.snapshots[0].clone() });
+        head.snapshots = older.chain(head.snapshots.clone()).collect();
+        let list = head.encode()?;
+        let once = list.len() as u64..list.len() as u64 + METADATA;
+        server.write(key, list.into()).await?;
+        let read = pair.refresh(&rows(&pair.publisher, "SELECT * FROM t").await?).await?;
+        ensure!(read.reads == 6 && once.contains(&read.downloaded) && once.start > 5 * METADATA, "{read:?}");
+
+        pair.insert_one(20_001).await?;
+        let (pinned, then) = (pair.newest_snapshot().await?, rows(&pair.publisher, "SELECT * FROM t").await?);
+        pair.insert_one(20_002).await?;
+        pair.publisher.update(&format!("PIN SNAPSHOT '{pinned}' OF t")).await?;
+        let read = pair.refresh(&then).await?;
+        ensure!(read.reads == 4 && read.downloaded < METADATA, "{read:?}");
+
+        // The leader's checks read no more.
+        let before = pair.proxy.traffic();
+        pair.apply("1s").await?;
+        pair.publisher.update("UNPIN SNAPSHOT OF t").await?;
+        wait_for_rows(&pair.mirror, 20_003, "t").await?;
+        let read = pair.proxy.traffic() - before;
+        ensure!(read.downloaded < METADATA, "{read:?}");
+        ensure!(Head::decode(&server.read(key).await?)?.snapshots.len() == 1005, "older mirrors find the whole list");
+        pair.stop().await
+    });
+}
+
+#[test]
+fn a_mirror_reads_only_what_changed_after_any_change_of_columns() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = S3Server::start().await?;
+        let pair = Pair::start(&server, ", replicas: 2").await?;
+        pair.create("PRIMARY KEY", ", indexes = 'v'", "").await?;
+        pair.change(&format!("INSERT INTO t {ROWS}; DELETE FROM t WHERE k % 10 = 7")).await?;
+        let changes = [
+            "ALTER TABLE t RENAME COLUMN s TO text",
+            "ALTER TABLE t ADD COLUMN n INT DEFAULT 7; UPDATE t SET n = 8 WHERE k < 50",
+            "ALTER TABLE t ALTER COLUMN n TYPE BIGINT",
+            // The mirror's columns stay the same, but not their values.
+            "ALTER TABLE t DROP COLUMN n; ALTER TABLE t ADD COLUMN n BIGINT",
+            "ALTER TABLE t DROP COLUMN n",
+        ];
+        for (key, change) in (100..).zip(changes) {
+            pair.change(change).await?;
+            pair.insert_one(20_000 + key).await.context(change)?;
+            let read = pair.small_change(&format!("DELETE FROM t WHERE k = {key}")).await?;
+            ensure!(read.reads == 4, "{change}: {read:?}");
+        }
+        pair.same_layout().await?;
+        pair.same_answer("SELECT * FROM t WHERE k IN (1, 7, 100, 20100) UNION ALL SELECT * FROM t WHERE v = 1").await?;
+
+        let version = figure(&pair.publisher, "version", "t").await?;
+        // Too few for the publisher to compact, so only its 16 manifests are new.
+        let read = pair.change("DELETE FROM t WHERE k % 50 = 3").await?;
+        ensure!(read.reads == 3 + 16, "{read:?}");
+        pair.change(&format!("RESTORE TABLE t TO VERSION {version}")).await?;
+        pair.insert_one(30_000).await?;
+        pair.change("DELETE FROM t WHERE k % 3 = 0; OPTIMIZE TABLE t").await?;
+        pair.insert_one(30_001).await?;
+
+        pair.change("ALTER TABLE t RENAME COLUMN k TO id").await?;
+        let read = pair.small_change("INSERT INTO t VALUES (1, 'upsert', 0)").await?;
+        ensure!(read.reads == 5, "{read:?}");
+        pair.same_answer("SELECT * FROM t WHERE id = 1").await?;
+        pair.stop().await
+    });
+}
+
+#[test]
+fn a_former_version_is_restored_as_a_new_table_by_its_files() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = S3Server::start().await?;
+        let builder = ProcessBuilder::default().schedulers(1).executors(2).scheduler_flags("--spread-rows 1000");
+        let cluster = builder.s3(&server, &format!("http://{}", server.address())).start().await?;
+        let client = cluster.client(0)?;
+        // The files of the first are in packs. The second has one that a replay leaves in the store.
+        for (t, key, spread, count) in [("keyed", "PRIMARY KEY", "auto", 20_000), ("large", "", "off", 80_000)] {
+            let script = format!(
+                "CREATE TABLE {t} (k BIGINT {key}, s VARCHAR) WITH (snapshots_location = '{}', spread = '{spread}', \
+                 durability = 'object_store', reorder = 'off', cayenne_compaction_trigger_files = 1000, \
+                 cayenne_compaction_trigger_protected_snapshots = 1000);
+                 INSERT INTO {t} SELECT value, md5(CAST(value AS VARCHAR)) FROM range(0, {count});
+                 DELETE FROM {t} WHERE k % 20 = 7; INSERT INTO {t} VALUES (1, 'again')",
+                location()
+            );
+            let run = async |script: String| {
+                for sql in script.split(';') {
+                    client.update(sql).await.with_context(|| sql.to_owned())?;
+                }
+                anyhow::Ok(())
+            };
+            run(script).await?;
+            let all = async |table: &str| rows(&client, &format!("SELECT * FROM {table}")).await;
+            // The bytes include those of deleted rows, which a rewrite would leave out.
+            let layout = async |table: &str| {
+                let columns = "SELECT partition_key, rows, bytes FROM system.partitions";
+                rows(&client, &format!("{columns} WHERE table_name = '{table}' AND rows > 0")).await
+            };
+            let (version, then, files) = (figure(&client, "version", t).await?, all(t).await?, layout(t).await?);
+            run(format!(
+                "DELETE FROM {t} WHERE k % 2 = 0; ALTER TABLE {t} RENAME COLUMN k TO id; OPTIMIZE TABLE {t};
+                 RESTORE TABLE {t} TO VERSION {version} AS {t}_then"
+            ))
+            .await?;
+            let restored = format!("{t}_then");
+            ensure!(all(&restored).await? == then, "{t}");
+            let found = layout(&restored).await?;
+            ensure!(found == files, "{t}: {found:?} instead of {files:?}");
+
+            // Now its files have other column names.
+            let version = figure(&client, "version", t).await?;
+            run(format!("RESTORE TABLE {t} TO VERSION {version} AS {t}_now")).await?;
+            ensure!(all(&format!("{t}_now")).await? == all(t).await?, "{t}");
+
+            run(format!("DROP TABLE {t} PURGE; INSERT INTO {restored} VALUES (2, 'again')")).await?;
+            ensure!(all(&restored).await?.len() == then.len() + usize::from(key.is_empty()), "{t}");
+        }
+        cluster.stop().await
     });
 }

@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
-    plan::{difference_call::StoredPart, snapshot_scan::{SnapshotPart, SnapshotSource}},
+    plan::{
+        difference_call::StoredPart,
+        snapshot_scan::{SnapshotPart, SnapshotSource},
+    },
     snapshot::{SetPartition, SnapshotLocation, SnapshotStore, head::before, names},
 };
 use ancho_control::{

@@ -95,7 +95,12 @@ async fn of_snapshot(
     layout.map(|layout| StoredVersion::of_snapshot((&folder.location, folder.path.as_str()), set, layout)).transpose()
 }
 
-async fn of_version(state: &ClusterState, table: &Table, version: u64, new: &NewTable) -> Result<Option<StoredVersion>> {
+async fn of_version(
+    state: &ClusterState,
+    table: &Table,
+    version: u64,
+    new: &NewTable,
+) -> Result<Option<StoredVersion>> {
     let found = journaled(state, table, version).await?.filter(|found| found.schema.fields() == new.schema.0.fields());
     let Some(Journaled { layout: owner, parts, .. }) = found else { return Ok(None) };
     let mut layout = owner.partition_spec.clone();

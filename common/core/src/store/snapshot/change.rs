@@ -326,9 +326,10 @@ mod tests {
         publish(&store, 7, 2).await.unwrap();
         for epoch in [1, 9] {
             let change = |_: &mut Head| Ok(Change::Made);
-            let refused = change_with(&*store, ("f", epoch, &Head::new("t", "other")), false, change, |_| Duration::ZERO)
-                .await
-                .unwrap_err();
+            let refused =
+                change_with(&*store, ("f", epoch, &Head::new("t", "other")), false, change, |_| Duration::ZERO)
+                    .await
+                    .unwrap_err();
             assert!(refused.kind == ErrorKind::Invalid && refused.message.contains("cluster c publishes"), "{refused}");
         }
         assert_eq!(store.head().unwrap().epoch, 7);
