@@ -48,6 +48,7 @@ use ancho_core::{
     partition::{PartitionKey, PartitionSpec},
 };
 
+pub(crate) use self::units::moving_units;
 use self::{
     groups::{Bucketing, Groups, future_owners},
     load::Load,

@@ -1,6 +1,9 @@
 //! What moves as one: a partition, or the partitions of one bucket or [group](super::groups) that lie together, so
 //! that joins on the bucketed column still find both sides on one executor.
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use ancho_core::{
     ids::{ExecutorId, PartitionId, TableId},
@@ -8,12 +11,12 @@ use ancho_core::{
 };
 
 use super::{
-    groups::{grouped_tables, is_automatic},
+    groups::{Bucketing, grouped_tables, is_automatic},
     is_live,
     load::LEAST_WEIGHT,
     shape,
 };
-use crate::state::{ClusterState, Partition, Table};
+use crate::state::{ClusterState, Move, MovePhase, Partition, Table};
 
 /// Tables that are spread together: all that are bucketed alike, all that are not partitioned, or a single one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,6 +27,10 @@ pub(super) enum Family {
 }
 
 impl Family {
+    fn in_group(table: &Table, bucketing: Option<Bucketing>) -> Self {
+        bucketing.map_or_else(|| Self::of(table), |b| Self::Buckets(vec![b.count], b.hash_version))
+    }
+
     fn of(table: &Table) -> Self {
         match shape::Shape::of(&table.partition_spec) {
             Some(shape) => Self::Buckets(shape.buckets, shape.hash_version),
@@ -78,13 +85,31 @@ pub(super) fn positions(state: &ClusterState) -> impl Iterator<Item = (&Table, &
     };
     state.tables.values().filter(move |table| counts(table)).flat_map(move |table| {
         let bucketing = grouped.get(&table.id).copied();
-        let family = bucketing.map_or_else(|| Family::of(table), |b| Family::Buckets(vec![b.count], b.hash_version));
-        table.partitions.values().map(move |partition| {
-            let group = bucketing.map(|b| PartitionKey(vec![Some(b.group(&partition.key).to_string())]));
-            let alone = (!matches!(family, Family::Buckets(..))).then_some(partition.id);
-            (&**table, partition, family.clone(), (shape::sort_key(group.as_ref().unwrap_or(&partition.key)), alone))
-        })
+        let family = Family::in_group(table, bucketing);
+        let place = move |partition| (&**table, partition, family.clone(), position(&family, bucketing, partition));
+        table.partitions.values().map(place)
     })
+}
+
+fn position(family: &Family, bucketing: Option<Bucketing>, partition: &Partition) -> Position {
+    let group = bucketing.map(|b| PartitionKey(vec![Some(b.group(&partition.key).to_string())]));
+    let alone = (!matches!(family, Family::Buckets(..))).then_some(partition.id);
+    (shape::sort_key(group.as_ref().unwrap_or(&partition.key)), alone)
+}
+
+/// For each move that has yet to switch, the first partition of its unit that takes the same way. New replicas and hand-overs
+/// are left out, since they must not wait for each other.
+pub(crate) fn moving_units(state: &ClusterState) -> BTreeMap<PartitionId, PartitionId> {
+    let is_planned = |known: &Move| known.phase != MovePhase::Leaving && !known.adds && !state.is_stopping(&known.from);
+    let (grouped, mut firsts) = (LazyCell::new(|| grouped_tables(state)), BTreeMap::new());
+    let units = state.moves.iter().filter(|(_, known)| is_planned(known)).filter_map(|(id, known)| {
+        let (table, partition) = state.find_partition(*id)?;
+        let bucketing = grouped.get(&table.id).copied();
+        let family = Family::in_group(table, bucketing);
+        let unit = (&known.from, &known.to, position(&family, bucketing, partition), family);
+        Some((*id, *firsts.entry(unit).or_insert(*id)))
+    });
+    units.collect()
 }
 
 /// All replicas of all partitions, as units in a fixed order.

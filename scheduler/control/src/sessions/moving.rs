@@ -3,13 +3,21 @@
 //!
 //! A copy that has caught up changes hands at once. One that writes outrun again and again is closed to commits, for
 //! [`MovingOptions::close_limit`] at most: then the writes have their way, and it is tried again.
-use std::{collections::BTreeMap, time::Duration};
+//!
+//! Co-located partitions are copied in a row and change hands together, or their joins would shuffle rows in between.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use ancho_core::ids::{ExecutorId, PartitionId};
 use ancho_proto::v1;
 use tokio::time::Instant;
 
-use crate::state::{ClusterState, Liveness, Move, MoveAction, MovePhase, MoveStep};
+use crate::{
+    placement::moving_units,
+    state::{ClusterState, Liveness, Move, MoveAction, MovePhase, MoveStep},
+};
 
 /// After so many rounds a copy that is still behind is closed to commits: each round is shorter than the one before.
 const ROUNDS_BEFORE_CLOSING: u32 = 3;
@@ -130,12 +138,16 @@ impl MoveWatch {
     /// The next steps. Proposed again they change nothing.
     pub fn steps(&mut self, state: &ClusterState, copies: &Copies, now: Instant) -> Vec<MoveStep> {
         self.observe(state, now);
-        let mut lanes = Lanes::of(state, &self.options);
+        let units = moving_units(state);
+        let ahead = ahead_of_their_units(state, copies, &units);
+        let mut lanes = Lanes::of(state, &self.options, &ahead);
         let mut steps = Vec::new();
-        let (urgent, others): (Vec<_>, Vec<_>) =
-            state.moves.iter().partition(|(id, known)| is_urgent(state, **id, known));
-        for (id, known) in urgent.into_iter().chain(others) {
-            if let Some(action) = self.action(state, (*id, known), copies, &mut lanes, now) {
+        let mut moves: Vec<_> = state.moves.iter().collect();
+        moves.sort_by_cached_key(|(id, known)| (!is_urgent(state, **id, known), *units.get(id).unwrap_or(id)));
+        for (id, known) in moves {
+            let action = self.action(state, (*id, known), copies, &mut lanes, now);
+            let waits = |action: &MoveAction| ahead.contains(id) && *action != MoveAction::Abandon;
+            if let Some(action) = action.filter(|action| !waits(action)) {
                 steps.push(MoveStep { partition: *id, epoch: known.epoch, action });
             }
         }
@@ -218,6 +230,24 @@ impl MoveWatch {
     }
 }
 
+/// The whole copies that wait for the first copy of another partition of their unit. One that fails is not waited for.
+fn ahead_of_their_units(
+    state: &ClusterState,
+    copies: &Copies,
+    units: &BTreeMap<PartitionId, PartitionId>,
+) -> BTreeSet<PartitionId> {
+    let (mut whole, mut incomplete) = (Vec::new(), BTreeSet::new());
+    for (id, unit) in units {
+        let known = &state.moves[id];
+        match copies.of(*id, known) {
+            Some((_, copied)) if copied.version.is_some() && known.phase == MovePhase::Copying => whole.push((id, unit)),
+            Some((_, copied)) if copied.version.is_some() || !copied.fault.is_empty() => {}
+            _ => drop(incomplete.insert(unit)),
+        }
+    }
+    whole.into_iter().filter(|(_, unit)| incomplete.contains(unit)).map(|(id, _)| *id).collect()
+}
+
 /// Whether a missing replica, a drain or a stop waits for a move. It gets its turn before those that only even out.
 fn is_urgent(state: &ClusterState, id: PartitionId, known: &Move) -> bool {
     let drains = |owner: &ExecutorId| state.executors.get(owner).is_some_and(|e| e.draining);
@@ -238,12 +268,12 @@ struct Lanes {
 }
 
 impl Lanes {
-    fn of(state: &ClusterState, options: &MovingOptions) -> Self {
+    fn of(state: &ClusterState, options: &MovingOptions, ahead: &BTreeSet<PartitionId>) -> Self {
         let limit = |copies: usize| copies.max(1).saturating_mul(SMALL_PER_COPY);
         let limits = (limit(options.copies_per_target), limit(options.copies_per_source));
         let mut lanes = Self { limits, into: BTreeMap::new(), out_of: BTreeMap::new() };
         for (id, known) in &state.moves {
-            if matches!(known.phase, MovePhase::Copying | MovePhase::Closing) {
+            if matches!(known.phase, MovePhase::Copying | MovePhase::Closing) && !ahead.contains(id) {
                 lanes.count(known, weight(state, *id));
             }
         }
@@ -430,6 +460,44 @@ mod tests {
             let steps = watch.steps(&cluster.0, &Copies::default(), Instant::now());
             assert_eq!(steps, [MoveStep { partition: ids[first], epoch: 1, action: MoveAction::Copy }]);
         }
+    }
+
+    #[test]
+    fn co_located_partitions_are_copied_in_a_row_and_switch_together() {
+        let mut cluster = crate::state::testing::Cluster::with_executors(&["a", "b"]);
+        let [t, u] = ["t", "u"].map(|name| {
+            let table = cluster.create(new_table(name, 2, &["a"]));
+            let parts = [0, 1].map(|number| cluster.part(table, number, 1));
+            let ids = parts.each_ref().map(|part| part.partition);
+            cluster.ok(crate::state::testing::write(table, WriteId::new(), parts.into()));
+            ids
+        });
+        let to_b = |partition| NewMove { relieves: Relieves::Primary, partition, epoch: 1, to: id("b") };
+        cluster.ok(Command::StartMoves { moves: t.into_iter().chain(u).map(to_b).collect() });
+        let mut watch = MoveWatch::new(MovingOptions { copies_per_target: 1, ..MovingOptions::default() });
+        let incarnation = cluster.0.executors[&id("b")].incarnation.clone();
+        let mut steps = |said: &[(PartitionId, Option<u64>)]| {
+            let copied = |(partition, version): &(PartitionId, Option<u64>)| v1::Copied {
+                partition_id: partition.0,
+                epoch: 1,
+                version: *version,
+                fault: if version.is_some() { String::new() } else { "it fails".into() },
+                ..Default::default()
+            };
+            let mut copies = Copies::default();
+            copies.take(&id("b"), &incarnation, &said.iter().map(copied).collect::<Vec<_>>());
+            let steps = watch.steps(&cluster.0, &copies, Instant::now());
+            cluster.ok(Command::AdvanceMoves { steps: steps.clone() });
+            steps.into_iter().map(|step| (step.partition, step.action)).collect::<Vec<_>>()
+        };
+        let switch = || MoveAction::Switch { version: 1, incarnation: incarnation.clone() };
+        assert_eq!(steps(&[]), [(t[0], MoveAction::Copy)]);
+        assert_eq!(steps(&[(t[0], Some(1))]), [(u[0], MoveAction::Copy)]);
+        assert_eq!(steps(&[(t[0], Some(1))]), []);
+        assert_eq!(steps(&[(t[0], Some(1)), (u[0], Some(1))]), [(t[0], switch()), (u[0], switch())]);
+        assert_eq!(steps(&[]), [(t[1], MoveAction::Copy)]);
+        assert_eq!(steps(&[(t[1], Some(1))]), [(u[1], MoveAction::Copy)]);
+        assert_eq!(steps(&[(t[1], Some(1)), (u[1], None)]), [(t[1], switch())], "a failing copy holds up no other");
     }
 
     #[test]
