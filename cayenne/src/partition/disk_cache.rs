@@ -6,11 +6,11 @@ use std::io;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ancho_macros::async_trait;
 use bytes::Bytes;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, MutexGuard, watch};
 use uuid::Uuid;
 
 use super::Partition;
@@ -23,8 +23,8 @@ use crate::keys::division::LastUse;
 
 /// The last tenth of the cache, up to these bytes, is for blocks that are read again.
 const MAX_MARGIN: u64 = 1 << 30;
-/// How long a read in the background gives way to those of queries.
-const YIELD_FOR: Duration = Duration::from_millis(100);
+/// Filling takes the link again once queries have not used it for so long.
+const QUIET_AFTER: Duration = Duration::from_millis(20);
 /// Writing a file counts as reading this fraction of it.
 const WRITE_HEAT: f64 = 1.0 / 8.0;
 
@@ -56,6 +56,10 @@ pub struct DiskCache {
     limit: AtomicU64,
     /// Foreground reads that wait for the store.
     waiting: watch::Sender<usize>,
+    /// When the last of them ended.
+    last_read: parking_lot::Mutex<Option<Instant>>,
+    /// One request of filling goes on beside them, or a stream of queries would keep its own files from being filled.
+    beside_queries: Mutex<()>,
 }
 
 /// Counts a foreground read until it is dropped.
@@ -63,6 +67,7 @@ pub(super) struct Waiting<'a>(&'a DiskCache);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
+        *self.0.last_read.lock() = Some(Instant::now());
         self.0.waiting.send_modify(|count| *count -= 1);
     }
 }
@@ -70,7 +75,14 @@ impl Drop for Waiting<'_> {
 impl DiskCache {
     /// It keeps nothing until it has a limit.
     pub fn new(store: Arc<dyn FileStore>) -> Arc<Self> {
-        Arc::new(Self { store, used: AtomicU64::new(0), limit: AtomicU64::new(0), waiting: watch::Sender::new(0) })
+        Arc::new(Self {
+            store,
+            used: AtomicU64::new(0),
+            limit: AtomicU64::new(0),
+            waiting: watch::Sender::new(0),
+            last_read: parking_lot::Mutex::default(),
+            beside_queries: Mutex::default(),
+        })
     }
 
     /// Says how many bytes it has, and may have.
@@ -91,16 +103,30 @@ impl DiskCache {
         self.used.try_update(Relaxed, Relaxed, |used| used.checked_add(bytes).filter(|used| *used <= limit)).is_ok()
     }
 
-    /// To be awaited before a request, and kept during it.
-    pub(super) async fn turn(&self, priority: ReadPriority) -> Option<Waiting<'_>> {
-        if priority == ReadPriority::Foreground {
-            self.waiting.send_modify(|count| *count += 1);
-            return Some(Waiting(self));
-        }
+    /// To be kept during a foreground request.
+    pub(super) fn waiting(&self) -> Waiting<'_> {
+        self.waiting.send_modify(|count| *count += 1);
+        Waiting(self)
+    }
+
+    /// To be awaited before a request that fills a file, and kept during it.
+    pub(super) async fn turn_to_fill(&self) -> Option<MutexGuard<'_, ()>> {
         let mut waiting = self.waiting.subscribe();
-        // It goes on anyway, or a stream of queries would keep their own files from being filled.
-        let _ = tokio::time::timeout(YIELD_FOR, waiting.wait_for(|count| *count == 0)).await;
-        None
+        let quiet = async {
+            loop {
+                let _ = waiting.wait_for(|count| *count == 0).await;
+                let idle = self.last_read.lock().map_or(QUIET_AFTER, |at| at.elapsed());
+                if idle >= QUIET_AFTER {
+                    break;
+                }
+                tokio::time::sleep(QUIET_AFTER.saturating_sub(idle)).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = quiet => None,
+            one = self.beside_queries.lock() => Some(one),
+        }
     }
 }
 
@@ -183,13 +209,44 @@ impl Partition {
     #[doc(hidden)]
     pub fn hot_files(&self) -> Vec<Uuid> {
         let view = self.inner.state.lock().current().clone();
-        let last_use =
-            self.inner.unique_key().map(|keyed| keyed.demand.last_use(view.version, std::time::Instant::now()));
+        let last_use = self.inner.unique_key().map(|keyed| keyed.demand.last_use(view.version, Instant::now()));
         let is_hot = |file: &DataFile| is_large(file) && (last_use == Some(LastUse::Recent) || file.heat.is_recent());
         let hot = view.files.iter().map(|entry| &entry.file).filter(|file| is_hot(file));
         let mut hot: Vec<(f64, Uuid)> =
             hot.map(|file| (file.heat.bytes() / file.summary.bytes as f64, file.id)).collect();
         hot.sort_by(|a, b| b.0.total_cmp(&a.0));
         hot.into_iter().map(|(_, id)| id).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[derive(Debug)]
+    struct Empty;
+
+    #[async_trait]
+    impl FileStore for Empty {
+        async fn read(&self, _: &StoreFolder, _: Uuid, _: Range<u64>, _: ReadPriority) -> io::Result<Bytes> {
+            Err(io::ErrorKind::NotFound.into())
+        }
+
+        async fn read_metadata(&self, _: &StoreFolder, _: Uuid, _: Option<u64>) -> io::Result<Bytes> {
+            Err(io::ErrorKind::NotFound.into())
+        }
+    }
+
+    #[tokio::test]
+    async fn filling_sends_one_request_at_a_time_beside_queries() {
+        let cache = DiskCache::new(Arc::new(Empty));
+        assert!(cache.turn_to_fill().await.is_none());
+        let query = cache.waiting();
+        let first = cache.turn_to_fill().await;
+        assert!(first.is_some() && cache.turn_to_fill().now_or_never().is_none());
+        drop(query);
+        assert!(cache.turn_to_fill().await.is_none());
     }
 }

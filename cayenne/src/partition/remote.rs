@@ -92,6 +92,7 @@ impl RemoteReader {
     /// Caches these whole blocks, whether or not there is room.
     pub(crate) async fn fill(&self, blocks: Range<u64>) -> Result<()> {
         let (_, Some(missing)) = self.look_up(blocks).await? else { return Ok(()) };
+        let _turn = self.inner.disk_cache(&self.file)?.turn_to_fill().await;
         let fetched = self.fetch(missing.clone(), ReadPriority::Background).await.inspect_err(|e| self.note(e))?;
         self.keep(missing.start, fetched).await
     }
@@ -102,7 +103,7 @@ impl RemoteReader {
         let (cache, folder) = (self.inner.disk_cache(&self.file)?, self.remote.folder.lock().clone());
         let corrupt =
             |what: &str| damaged(&self.inner, &self.file.name, format!("its object in {} {what}", folder.folder));
-        let _turn = cache.turn(priority).await;
+        let _waiting = (priority == ReadPriority::Foreground).then(|| cache.waiting());
         for _ in 0..2 {
             let bytes = match cache.store.read(&folder, self.file.id, blocks.clone(), priority).await {
                 Ok(bytes) => bytes,
