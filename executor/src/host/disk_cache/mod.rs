@@ -40,11 +40,14 @@ impl PartitionHost {
         self.has_remote_files_for(assignment) && !self.disk_cache.distrusted.lock().contains(&assignment.partition)
     }
 
-    /// Before version 4, the clean-up does not ask what executors need. A cold tier keeps the disk free by itself.
+    /// A cold tier keeps the disk free by itself.
+    fn may_evict(&self, assignment: &Assignment) -> bool {
+        self.has_remote_files_for(assignment) && self.cold_tier(assignment.table_id).is_none()
+    }
+
+    /// Before version 4, the clean-up does not ask what executors need.
     fn has_remote_files_for(&self, assignment: &Assignment) -> bool {
-        self.cluster.version() >= ClusterVersion::V4
-            && assignment.tuning.memory_bound.is_none()
-            && self.cold_tier(assignment.table_id).is_none()
+        self.cluster.version() >= ClusterVersion::V4 && assignment.tuning.memory_bound.is_none()
     }
 }
 

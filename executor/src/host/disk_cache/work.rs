@@ -144,7 +144,7 @@ impl Work {
             let files = partition.cached_files();
             let assignment = (!files.is_empty()).then(|| slot.assignment()).flatten();
             let Some(assignment) = assignment.filter(|assignment| assignment.duty == Duty::Hold) else { continue };
-            let journal = journal_folder(&assignment).filter(|_| self.host.has_remote_files_for(&assignment));
+            let journal = journal_folder(&assignment).filter(|_| self.host.may_evict(&assignment));
             let is_served = slot.hindrance().is_none();
             let held = Arc::new(Held {
                 slot: Some(slot),

@@ -189,6 +189,7 @@ fn files_without_metadata_get_it_without_a_new_upload() {
 }
 
 mod full {
+    mod cold_tier;
     mod histories;
     mod released;
 
