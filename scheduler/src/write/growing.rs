@@ -27,7 +27,7 @@ use futures::{FutureExt, TryStreamExt, stream};
 use super::{WriteKind, Writer, first_load::size};
 
 /// The size of a stream is not known, so it begins as a short load.
-const STREAM_BYTES: u64 = 1;
+const STREAM_SIZE: Size = Size { rows: 0, bytes: 1 };
 
 /// A write, and its table as it has read it.
 #[derive(Clone, Copy)]
@@ -37,7 +37,7 @@ struct Write {
     partitions: usize,
     overwrites: bool,
     /// As for `GrowthPolicy::window`.
-    bytes: u64,
+    size: Size,
 }
 
 impl Write {
@@ -54,7 +54,7 @@ impl Write {
             schema_version: table.schema_version,
             partitions: table.partitions.len(),
             overwrites: kind.overwrites(),
-            bytes: STREAM_BYTES,
+            size: STREAM_SIZE,
         })
     }
 
@@ -76,7 +76,7 @@ impl Writer {
         if size.rows == 0 || super::target(state, table, kind).is_err() {
             return None;
         }
-        let write = Write { bytes: size.bytes, ..write };
+        let write = Write { size, ..write };
         Some(self.grow(write, size).boxed().await.unwrap_or_else(|| self.routing(state, table, write)))
     }
 
@@ -125,7 +125,7 @@ impl Writer {
     }
 
     fn routing(&self, state: &ClusterState, table: &Table, write: Write) -> PartitionSpec {
-        routing(state, table, write.overwrites, self.growth.window(state, table, write.bytes))
+        routing(state, table, write.overwrites, self.growth.window(state, table, write.size, write.overwrites))
     }
 }
 

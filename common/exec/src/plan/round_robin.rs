@@ -1,13 +1,14 @@
 //! Chooses the partitions for the rows of one sender, where any partition may hold any row.
 //!
 //! Runs of consecutive rows go to the partitions in turn. Nothing is hashed or copied, a small write reaches one
-//! partition, and rows that come in time order keep narrow zone maps. With a window, a few partitions get a file's worth
-//! of rows before the next ones get any, so that their owners have few files open.
+//! partition, and rows that come in time order keep narrow zone maps. With a window, a few partitions get a file
+//! before the next ones get any rows, so that their owners have few files open. These files grow with the write, so that
+//! it may end at any time and leave no partition with much over twice the mean.
 use ancho_core::{
     ids::WriteId,
     partition::{
         PartitionKey, PartitionSpec,
-        auto::{AutoLayout, Rotation, SpreadBy},
+        auto::{AutoLayout, Rotation, SpreadBy, Window},
     },
 };
 use arrow::array::RecordBatch;
@@ -16,8 +17,8 @@ use super::router::encoding::encoded_bytes;
 
 /// Runs double in length after so many laps. The last lap is incomplete, so this bounds the imbalance.
 const LAPS: usize = 8;
-/// A write that takes its window round so often is long enough to pay for an open file in every partition.
-const WINDOW_LAPS: usize = 2;
+/// A write with so many full files for every partition is long enough to pay for an open file in each.
+const WINDOW_FILES: u64 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct RoundRobin {
@@ -33,8 +34,6 @@ pub(super) struct RoundRobin {
     sent_rows: u64,
     window_rows: u64,
     window_bytes: u64,
-    /// How far the window has moved.
-    passed: usize,
     filled: Vec<PartitionKey>,
 }
 
@@ -98,10 +97,15 @@ impl RoundRobin {
 
     fn end_round(&mut self, width: usize) {
         if let Some(window) = self.rotation.window {
-            if self.window_rows / (width as u64) < window.rows && self.window_bytes / (width as u64) < window.bytes {
+            let row_bytes = (self.window_bytes / self.window_rows.max(1)).max(1);
+            let full_rows = window.rows.min(window.bytes / row_bytes);
+            if self.window_rows / (width as u64) < self.file_rows(window, full_rows) {
                 return;
             }
             self.move_window(width);
+            if self.sent_rows / (WINDOW_FILES * self.rotation.keys.len() as u64) >= full_rows {
+                self.rotation.window = None;
+            }
         } else {
             self.laps += 1;
             if self.laps.is_multiple_of(LAPS) {
@@ -113,16 +117,20 @@ impl RoundRobin {
         }
     }
 
+    /// The rows that each partition of the window gets: its share of the table, which holds at least one full file.
+    fn file_rows(&self, window: Window, full_rows: u64) -> u64 {
+        // Rows beyond those that were expected count twice, since more are likely to follow.
+        let unexpected = (self.sent_rows - self.window_rows).saturating_sub(window.table_rows);
+        let table_rows = window.table_rows.saturating_add(2 * unexpected).max(full_rows);
+        full_rows.min(table_rows / (self.rotation.keys.len() + self.rotation.later.len()) as u64)
+    }
+
     fn move_window(&mut self, width: usize) {
         for turn in 0..width {
             self.filled.push(self.key(turn));
         }
         self.first = (self.first + width) % self.rotation.keys.len();
-        self.passed += width;
         (self.window_rows, self.window_bytes) = (0, 0);
-        if self.passed >= WINDOW_LAPS * self.rotation.keys.len() {
-            self.rotation.window = None;
-        }
     }
 }
 
@@ -130,7 +138,6 @@ impl RoundRobin {
 mod tests {
     use std::{collections::BTreeMap, sync::Arc};
 
-    use ancho_core::partition::auto::Window;
     use arrow::{
         array::{ArrayRef, AsArray, Int32Array},
         datatypes::Int32Type,
@@ -161,6 +168,10 @@ mod tests {
         RoundRobin::of(&Rotation { keys, later, join_after: 1000, window }.spec(16, 10)).unwrap()
     }
 
+    fn window(rows: u64, table_rows: u64) -> Window {
+        Window { partitions: 2, rows, bytes: u64::MAX, table_rows }
+    }
+
     /// Sends one batch, and returns the rows of each partition that got any.
     fn send(sender: &mut RoundRobin, rows: i32) -> BTreeMap<PartitionKey, usize> {
         let values = Arc::new(Int32Array::from_iter_values(0..rows)) as ArrayRef;
@@ -173,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_window_fills_a_few_partitions_at_a_time_until_the_write_is_long() {
-        let mut sender = sender(0..16, 0..0, Some(Window { partitions: 2, rows: 100, bytes: u64::MAX }));
+        let mut sender = sender(0..16, 0..0, Some(window(100, 1600)));
         let mut visits: BTreeMap<PartitionKey, usize> = BTreeMap::new();
         for _ in 0..16 {
             let (sent, mut filled) = (send(&mut sender, 200), sender.take_filled());
@@ -188,8 +199,46 @@ mod tests {
     }
 
     #[test]
+    fn a_write_of_unknown_size_is_even_wherever_it_ends_and_makes_few_files() {
+        for (partitions, most_files) in [(2, 56), (3, 60), (4, 60)] {
+            let mut sender = sender(0..16, 0..0, Some(Window { partitions, ..window(1600, 0) }));
+            let (mut all, mut files) = (BTreeMap::<PartitionKey, usize>::new(), partitions);
+            for total in (100..=50_000).step_by(100) {
+                for (key, rows) in send(&mut sender, 100) {
+                    *all.entry(key).or_default() += rows;
+                }
+                files += sender.take_filled().len();
+                let most = all.values().copied().max().unwrap();
+                assert!(total < 1800 || (all.len() == 16 && most <= total / 7), "{total}: {all:?}");
+            }
+            assert!(files <= most_files, "{files}");
+        }
+    }
+
+    #[test]
+    fn a_write_of_known_size_makes_one_file_in_each_partition() {
+        for senders in [1, 2, 4, 8] {
+            let (write, mut files) = (WriteId::new(), Vec::new());
+            for number in 0..senders {
+                let mut sender = sender(0..16, 0..0, Some(window(1600, 8000)));
+                sender.start_as(write, number, senders);
+                assert!(send(&mut sender, 8000 / senders as i32).values().all(|rows| *rows == 500));
+                files.extend(sender.take_filled());
+            }
+            assert_eq!(files.len(), 16);
+            assert_eq!(std::collections::BTreeSet::from_iter(files).len(), 16);
+        }
+    }
+
+    #[test]
+    fn an_append_to_a_large_table_is_not_cut_into_small_files() {
+        let mut sender = sender(0..16, 0..0, Some(window(1600, 100_000)));
+        assert_eq!((send(&mut sender, 3000).len(), sender.take_filled().len()), (2, 0));
+    }
+
+    #[test]
     fn a_window_also_moves_by_bytes() {
-        let mut sender = sender(0..16, 0..0, Some(Window { partitions: 2, rows: u64::MAX, bytes: 40_000 }));
+        let mut sender = sender(0..16, 0..0, Some(Window { bytes: 40_000, ..window(u64::MAX, u64::MAX) }));
         assert_eq!((send(&mut sender, 30_000).len(), sender.take_filled().len()), (4, 2));
     }
 
@@ -197,7 +246,7 @@ mod tests {
     fn the_senders_of_a_write_begin_in_different_partitions() {
         let (write, mut all) = (WriteId::new(), BTreeMap::new());
         for number in 0..4 {
-            let mut sender = sender(0..16, 0..0, Some(Window { partitions: 2, rows: 100, bytes: u64::MAX }));
+            let mut sender = sender(0..16, 0..0, Some(window(100, 1600)));
             sender.start_as(write, number, 4);
             all.extend(send(&mut sender, 400));
         }

@@ -56,18 +56,19 @@ fn executors_that_join_get_whole_partitions_of_an_import() {
         let _turn = turns::shared().await?;
         let (mut cluster, client) = start(2).await?;
         execute(&client, CREATE).await?;
-        // Each batch fills two partitions, whose files end then. Eight partitions get a second file.
-        ingest(&client, 0..12 * 2016, 2016).await?;
-        let sizes = "SELECT rows, count(*) FROM system.partitions WHERE table_name = 't' GROUP BY 1";
-        expect(&client, sizes, "1008 8; 2016 8").await?;
+        // Two partitions could take nearly all of it.
+        ingest(&client, 0..2200, 1100).await?;
+        let sizes = "SELECT min(rows), max(rows) FROM system.partitions WHERE table_name = 't'";
+        expect(&client, sizes, "64 264").await?;
         expect(&client, &balance("t"), "2 true").await?;
         let files = data_files(&cluster)?;
-        ensure!(files.len() == 24, "{files:?}");
+        ensure!(files.len() == 22, "{files:?}");
 
         cluster.add_executor().await?;
         cluster.add_executor().await?;
-        eventually(&client, &balance("t"), "4 true").await?;
-        has_keys(&client, 12 * 2016).await?;
+        let held = "SELECT count(*) FROM system.partitions WHERE table_name = 't' GROUP BY owners";
+        eventually(&client, held, "4; 4; 4; 4").await?;
+        has_keys(&client, 2200).await?;
         let same_files = || async { Ok((data_files(&cluster)? == files).then_some(())) };
         wait_until("the files of the import, and no others", TIMEOUT, same_files).await?;
         expect(&client, &about("t", "partitions, version"), "16 1").await?;

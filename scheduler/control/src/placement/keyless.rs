@@ -59,12 +59,14 @@ impl GrowthPolicy {
         Some(RelayoutChange::Grow { table: table.id, schema_version: table.schema_version, spec, partitions })
     }
 
-    /// The window for a write of so many bytes, of which 0 are an unknown size.
+    /// The window for a write that has at least so many rows. 0 bytes are an unknown size.
     #[must_use]
-    pub fn window(self, state: &ClusterState, table: &Table, bytes: u64) -> Option<Window> {
+    pub fn window(self, state: &ClusterState, table: &Table, written: Size, overwrites: bool) -> Option<Window> {
         // A copy is made to even the partitions out.
-        let partitions = self.open_files(state, table, bytes).filter(|_| !table.is_relayout_copy())? as usize;
-        (partitions < table.partitions.len()).then_some(Window { partitions, rows: self.rows, bytes: self.bytes })
+        let partitions = self.open_files(state, table, written.bytes).filter(|_| !table.is_relayout_copy())? as usize;
+        let table_rows = written.rows.saturating_add(if overwrites { 0 } else { table.rows() });
+        let window = Window { partitions, rows: self.rows, bytes: self.bytes, table_rows };
+        (partitions < table.partitions.len()).then_some(window)
     }
 }
 

@@ -27,8 +27,8 @@ use crate::{
     local,
 };
 
-/// An import fills each partition with a million rows, and each of four executors needs one.
-const MIN_GROWTH_ROWS: i64 = 4_000_000;
+/// A table of up to a million rows may keep one partition.
+const MIN_GROWTH_ROWS: i64 = 1_100_000;
 const SMALL_TABLES: usize = 8;
 const SMALL_ROWS: i64 = 1000;
 /// How long queries run before and after a change.

@@ -35,12 +35,15 @@ pub struct Rotation {
     pub window: Option<Window>,
 }
 
-/// A sender begins with so many partitions at a time, and goes on to the next when each has so many rows or bytes.
+/// A sender begins with so many partitions at a time. It goes on to the next when each has its share of the table, and
+/// at the latest at so many rows or bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Window {
     pub partitions: usize,
     pub rows: u64,
     pub bytes: u64,
+    /// The rows of the table after the write, as far as they are known.
+    pub table_rows: u64,
 }
 
 impl Rotation {
@@ -169,7 +172,7 @@ mod tests {
     #[test]
     fn the_spec_of_a_write_carries_its_rotation() {
         let layout = AutoLayout { count: 16, by: SpreadBy::Runs(64) };
-        let window = Some(Window { partitions: 2, rows: 3, bytes: 4 });
+        let window = Some(Window { partitions: 2, rows: 3, bytes: 4, table_rows: 5 });
         let rotation = Rotation { keys: layout.keys(), later: vec![PartitionKey::default()], join_after: 7, window };
         let spec = rotation.spec(16, 64);
         assert_eq!((Rotation::of(&spec), Rotation::of(&layout.spec())), (Some(rotation), None));

@@ -76,11 +76,19 @@ fn a_first_load_gets_all_partitions_and_fills_one_for_each_executor_at_a_time() 
         assert_eq!(POLICY.for_load(&cluster.0, &cluster.0.tables[&table], size), Some(count));
     }
     let (cluster, table) = table_of(ClusterVersion::V4, &[0; 16]);
-    let width = |bytes| POLICY.window(&cluster.0, &cluster.0.tables[&table], bytes).map(|window| window.partitions);
+    let window = |bytes| POLICY.window(&cluster.0, &cluster.0.tables[&table], Size { rows: 0, bytes }, false);
+    let width = |bytes| window(bytes).map(|window| window.partitions);
     assert_eq!([0, 1 << 20, 32 << 20].map(width), [None, Some(2), None]);
     let keys = rotation(&cluster, table, false).unwrap().keys;
     let owner = |key: &PartitionKey| cluster.0.tables[&table].partition(key).unwrap().owners.clone();
     assert!(keys.windows(2).all(|pair| owner(&pair[0]) != owner(&pair[1])));
+}
+
+#[test]
+fn a_window_knows_the_rows_that_the_table_will_have() {
+    let (cluster, table) = table_of(ClusterVersion::V4, &[100; 16]);
+    let window = |overwrites| POLICY.window(&cluster.0, &cluster.0.tables[&table], Size { rows: 7, bytes: 1 }, overwrites);
+    assert_eq!([false, true].map(|overwrites| window(overwrites).unwrap().table_rows), [1607, 7]);
 }
 
 #[test]
