@@ -134,7 +134,7 @@ fn drain_beside_moves(state: &ClusterState, policy: &PlacementPolicy) -> MovePla
     fix_moving_groups(state, &mut units);
     let mut received = reunite(state, &mut units);
     for (id, known) in state.moves.iter().filter(|(_, known)| known.phase != MovePhase::Leaving) {
-        let bytes = state.find_partition(*id).map_or(0, |(table, partition)| table.disk_bytes(partition));
+        let bytes = state.find_partition(*id).map_or(0, |(table, partition)| state.local_bytes(table, partition));
         let taken = received.entry(known.to.clone()).or_default();
         *taken = taken.saturating_add(bytes.saturating_sub(known.copied_bytes));
     }

@@ -100,7 +100,7 @@ fn rebuilds(
     let owners = table.partitions.owners().chain(coming);
     let mut spread = Spread::new(state, &table.partition_spec, owners);
     let rebuild = |p: &Partition| {
-        let bytes = table.disk_bytes(p);
+        let bytes = state.local_bytes(table, p);
         let to = spread.next_without(&p.key, &p.owners, bytes, barred);
         let to = to.or_else(|| table.check_copies(p).err().and_then(|_| spread.next(&p.key, &p.owners, bytes)));
         let to = to.filter(|to| state.has_room(to, 0))?;

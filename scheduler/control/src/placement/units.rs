@@ -146,7 +146,7 @@ pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
                 unit.peer_sets.insert(peers);
             }
             unit.weight = unit.weight.saturating_add(partition.bytes.max(LEAST_WEIGHT));
-            unit.disk_bytes = unit.disk_bytes.saturating_add(table.disk_bytes(partition));
+            unit.disk_bytes = unit.disk_bytes.saturating_add(state.local_bytes(table, partition));
             unit.parts.push(Part {
                 from: owner.clone(),
                 partition: partition.id,

@@ -121,7 +121,7 @@ impl<'a> Planner<'a> {
             group.iter().flat_map(|&(_, partition)| partition.owners.iter().enumerate()).collect();
         let mut moves = Vec::new();
         for (table, partition) in group.into_iter().filter(|(table, p)| is_settled(state, table, p)) {
-            let (owners, disk_bytes) = (&partition.owners, table.disk_bytes(partition));
+            let (owners, disk_bytes) = (&partition.owners, state.local_bytes(table, partition));
             let found =
                 crowded(state, owners).find_map(|at| Some((at, self.target(owners, at, disk_bytes, &holders)?)));
             let Some((at, to)) = found else { continue };

@@ -200,7 +200,11 @@ impl MoveWatch {
         // It would never end, and keep all other moves from beginning. A copy that makes progress has taken its room.
         let is_stalled = known.phase == MovePhase::Waiting || said.is_some_and(|(_, copied)| !copied.fault.is_empty());
         let is_needed = known.adds || source.is_some_and(|source| source.draining || state.is_stopping(&source.id));
-        let bytes = if is_needed { 0 } else { table.disk_bytes(partition).saturating_sub(known.copied_bytes) };
+        // The space that the plan counted on may hold cached files by now, which eviction gives back. A copy that fails
+        // may have to do without the store.
+        let is_cached = known.phase == MovePhase::Waiting && state.may_evict(table);
+        let missing = table.disk_bytes(partition).saturating_sub(known.copied_bytes);
+        let bytes = if is_needed || is_cached { 0 } else { missing };
         if is_stalled && !state.has_room(&known.to, bytes) {
             return Some(MoveAction::Abandon);
         }
@@ -413,6 +417,19 @@ mod tests {
         let failed = v1::Copied { partition_id: one.0, epoch: 1, fault: "no room".into(), ..Default::default() };
         cluster.copies.take(&id("b"), "1", &[failed]);
         assert_eq!(cluster.steps(2), [(one, MoveAction::Abandon)]);
+    }
+
+    #[test]
+    fn a_move_of_files_that_can_be_evicted_waits_until_the_disk_is_full() {
+        let mut cluster = Cluster::new();
+        let [one, two] = cluster.ids();
+        let location = ancho_core::snapshot::SnapshotLocation::parse("s3://lake/state", &BTreeMap::new()).unwrap();
+        cluster.apply(Command::RaiseClusterVersion { to: ancho_core::release::ClusterVersion::V4 });
+        cluster.apply(Command::SetSnapshotLocation { location });
+        cluster.state.rooms.insert(id("b"), 5);
+        assert_eq!(cluster.steps(0), [(one, MoveAction::Copy)]);
+        cluster.state.rooms.insert(id("b"), 0);
+        assert_eq!(cluster.steps(1), [(two, MoveAction::Abandon)]);
     }
 
     fn switch(version: u64) -> MoveAction {

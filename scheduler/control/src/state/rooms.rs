@@ -4,7 +4,12 @@
 //! causes no log entries while disks are ample.
 use std::collections::BTreeMap;
 
-use ancho_core::{disk::Disk, ids::ExecutorId, release::ClusterVersion};
+use ancho_core::{
+    disk::Disk,
+    ids::ExecutorId,
+    release::ClusterVersion,
+    table_options::{INDEXES, parse_indexes},
+};
 
 use super::{
     cluster::{ClusterState, Partition, Table},
@@ -14,6 +19,12 @@ use super::{
 
 /// Placement leaves as much again as the reserve, at most this, so that what it places can still be written to.
 const MAX_HEADROOM: u64 = 1 << 30;
+/// What is never evicted: a partition's metastore and small files, each row of an index, and the filter of a key.
+const SMALL_FILE_BYTES: u64 = 16 << 20;
+const INDEX_ROW_BYTES: u64 = 12;
+const FILTER_ROW_BYTES: u64 = 8;
+/// A key filter is at most this part of its file.
+const FILTER_SHARE: u64 = 8;
 
 impl ClusterState {
     /// Whether an executor can take a further partition of this size.
@@ -21,6 +32,25 @@ impl ClusterState {
     #[must_use]
     pub fn has_room(&self, executor: &ExecutorId, bytes: u64) -> bool {
         self.rooms.get(executor).is_none_or(|room| *room > bytes)
+    }
+
+    /// Whether the large files of a table need not be on its owners' disks.
+    pub(crate) fn may_evict(&self, table: &Table) -> bool {
+        self.cluster_version >= ClusterVersion::V4 && self.has_journals(table)
+    }
+
+    /// The disk space that a copy of a partition cannot do without. It is an estimate from the committed size: what an
+    /// owner has on disk changes with each eviction, and plans would change with it.
+    pub(crate) fn local_bytes(&self, table: &Table, partition: &Partition) -> u64 {
+        let whole = table.disk_bytes(partition);
+        if whole <= SMALL_FILE_BYTES || !self.may_evict(table) {
+            return whole;
+        }
+        let indexes = table.params.get(INDEXES).and_then(|list| parse_indexes(list).ok()).map_or(0, |all| all.len());
+        let runs = partition.rows.saturating_mul(INDEX_ROW_BYTES * indexes as u64);
+        let keys = if table.primary_key.is_empty() { 0 } else { partition.rows };
+        let filters = keys.saturating_mul(FILTER_ROW_BYTES).min(whole / FILTER_SHARE);
+        whole.min(runs.saturating_add(filters + SMALL_FILE_BYTES))
     }
 
     /// The bytes of a disk that placement may use.

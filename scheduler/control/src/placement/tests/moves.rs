@@ -1,6 +1,8 @@
 //! Plans of moves: even, no more than needed, and followed by none.
 use std::collections::BTreeMap;
 
+use ancho_core::{disk::Disk, release::ClusterVersion, snapshot::SnapshotLocation};
+
 use super::*;
 use crate::placement::moves::{MovePlan, due, rebalance};
 use crate::state::{MoveAction, MovePhase, MoveStep, NewMove, Relieves};
@@ -95,9 +97,52 @@ fn moves_take_only_the_room_that_there_is() {
     assert_eq!(received(&state), [0, 2, 10]);
 }
 
+/// One executor with 16 partitions of 1 GiB in a table with a journal, and one that has joined with room for 1 GiB.
+fn larger_than_the_disks(version: ClusterVersion) -> (ClusterState, TableId) {
+    let mut state = cluster(1);
+    let table = create(&mut state, new_table("t", 16, &[]));
+    fill(&mut state, table, 1 << 30);
+    apply(&mut state, Command::RaiseClusterVersion { to: version });
+    let location = SnapshotLocation::parse("s3://lake/state", &BTreeMap::new()).unwrap();
+    apply(&mut state, Command::SetSnapshotLocation { location });
+    apply(&mut state, register("e1", "1"));
+    state.rooms.extend([(id("e0"), 1 << 20), (id("e1"), 1 << 30)]);
+    (state, table)
+}
+
+#[test]
+fn a_table_that_exceeds_the_disks_is_balanced_by_its_size_and_stays_so() {
+    assert!(due(&larger_than_the_disks(ClusterVersion::V3).0, &policy()).is_empty());
+    let (mut state, table) = larger_than_the_disks(ClusterVersion::V4);
+    let plan = due(&state, &policy());
+    carry_out(&mut state, &plan);
+    assert_eq!(spread(&state, table), (8, 8));
+    for (first, second) in [(0, 1 << 30), (1 << 30, 1 << 20), (1 << 30, 0), (0, 0)] {
+        state.rooms.extend([(id("e0"), first), (id("e1"), second)]);
+        assert!(due(&state, &policy()).is_empty() && rebalance(&state, &policy()).is_empty());
+    }
+}
+
+#[test]
+fn indexes_key_filters_and_tables_without_a_journal_need_room() {
+    let (state, id) = larger_than_the_disks(ClusterVersion::V4);
+    let local_mib = |key: &[&str], (name, value): (&str, &str), rows: u64| {
+        let mut table = Table::clone(&state.tables[&id]);
+        table.primary_key = key.iter().map(ToString::to_string).collect();
+        table.params.insert(name.into(), value.into());
+        let partition = Partition { rows, ..Partition::clone(table.partitions.values().next().unwrap()) };
+        state.local_bytes(&table, &partition) >> 20
+    };
+    let unrelated = ("spread", "off");
+    assert_eq!(local_mib(&[], unrelated, 1 << 20), 16);
+    assert_eq!(local_mib(&["k"], unrelated, 1 << 20), 16 + 8);
+    assert_eq!(local_mib(&["k"], unrelated, 1 << 30), 16 + 128);
+    assert_eq!(local_mib(&[], ("indexes", "k, (s, k)"), 1 << 20), 16 + 24);
+    assert_eq!(local_mib(&[], (DURABILITY, "local"), 1 << 20), 1024);
+}
+
 #[test]
 fn free_space_is_recorded_only_when_it_matters() {
-    use ancho_core::{disk::Disk, release::ClusterVersion};
     let disks = |free_bytes| BTreeMap::from([(id("e0"), Disk { total_bytes: 9000, free_bytes, reserve_bytes: 50 })]);
     let mut state = cluster(1);
     let table = create(&mut state, whole("t"));
