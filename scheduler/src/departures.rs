@@ -4,9 +4,9 @@ use std::time::Duration;
 use ancho_common::{
     duty::Wakeups,
     error::{Error, Result},
-    ids::ExecutorId,
+    ids::{ExecutorId, PartitionId},
     node_calls::{NodeCalls, decode, encode},
-    probe::HAND_OVER_CALL,
+    probe::{BORROWED_CALL, HAND_OVER_CALL},
 };
 use ancho_control::{
     placement::{PlacementPolicy, departures},
@@ -24,12 +24,25 @@ use tokio::time::Instant;
 const EXPIRY: Duration = Duration::from_secs(600);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Answers [`HAND_OVER_CALL`].
+/// Answers [`HAND_OVER_CALL`] and [`BORROWED_CALL`].
 pub(crate) fn serve(node: RaftNode, policy: PlacementPolicy, calls: &NodeCalls) {
+    let same = node.clone();
+    calls.serve(BORROWED_CALL, move |body| {
+        let node = same.clone();
+        Box::pin(async move { encode(&borrowed(node, body).await?) })
+    });
     calls.serve(HAND_OVER_CALL, move |body| {
         let (node, policy) = (node.clone(), policy.clone());
         Box::pin(async move { encode(&hand_over(node, policy, body).await?) })
     });
+}
+
+async fn borrowed(node: RaftNode, body: Bytes) -> Result<Vec<PartitionId>> {
+    let mut partitions = decode::<Vec<PartitionId>>(&body)?;
+    // A follower may not know of the hand-over yet.
+    let state = node.linearizable().await?;
+    partitions.retain(|partition| departures::is_borrowed(&state, *partition));
+    Ok(partitions)
 }
 
 /// Returns whether the executor should ask again before it stops.

@@ -30,6 +30,7 @@ impl PartitionHost {
                 keep.insert(*id);
                 continue;
             };
+            self.note_borrowed(assignment);
             let here = self.slot(*id).map(|slot| slot.store());
             let needed = assignment.source.as_ref().map_or(0, |source| source.version);
             match (assignment.duty, here) {

@@ -16,6 +16,9 @@ pub const NAME_CALL: &str = "Name";
 /// partitions may be moved now. It answers whether there is more to wait for.
 #[doc(hidden)]
 pub const HAND_OVER_CALL: &str = "HandOver";
+/// The node call that asks a scheduler which of a list of partitions may still go back to the executor that handed them over.
+#[doc(hidden)]
+pub const BORROWED_CALL: &str = "BorrowedPartitions";
 /// The node call with which a new leader tells an executor its URL.
 pub const LEADER_CALL: &str = "Leader";
 

@@ -3,12 +3,14 @@
 //!
 //! * `plan` – which files, also for cold tiers; pure
 //! * `work` – the background work
+//! * `borrowed` – partitions that are not filled, since they may go back
 //! * `report` – what others are told: tables that depend on the store, and hot files
+mod borrowed;
 pub mod plan;
 mod report;
 mod work;
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use ancho_common::{ids::PartitionId, release::ClusterVersion};
 use cayenne::StoreFolder;
@@ -26,6 +28,8 @@ pub(super) struct CacheState {
     pub(super) changed: Notify,
     /// Partitions that had a corrupt object. Restoring or copying them fetches all files, which finds other sources.
     pub(super) distrusted: Mutex<HashSet<PartitionId>>,
+    /// Partitions that may go back to the executor that handed them over, and their versions then.
+    borrowed: Mutex<HashMap<PartitionId, u64>>,
 }
 
 impl PartitionHost {

@@ -75,6 +75,7 @@ impl PartitionHost {
     pub(crate) async fn run_disk_cache(self: Arc<Self>, dir: PathBuf, reserve: u64) {
         let work = Arc::new(Work { host: Arc::clone(&self), failed_at: Mutex::default(), described: Mutex::default() });
         let (mut evicting, mut filling, mut tending) = (JoinSet::new(), JoinSet::new(), JoinSet::new());
+        let mut asking = JoinSet::new();
         let (mut reported, mut tended_at) = (BTreeMap::new(), Instant::now());
         loop {
             let Ok(disk) = measure_disk(dir.clone(), reserve).await else {
@@ -97,6 +98,10 @@ impl PartitionHost {
             if tending.is_empty() && tended_at.elapsed() >= IDLE_TICK / 2 {
                 tended_at = Instant::now();
                 tending.spawn(Arc::clone(&work).tend_all(held, filling.is_empty()));
+            }
+            asking.try_join_next();
+            if asking.is_empty() && !self.disk_cache.borrowed.lock().is_empty() {
+                asking.spawn(Arc::clone(&self).renew_borrowed());
             }
             let tables = self.store_only_bytes();
             report::record(&tables, &reported);
@@ -128,10 +133,11 @@ impl Work {
         failed_at.retain(|_, at| at.elapsed() < RETRY_AFTER);
         let (mut all, mut owners, mut candidates) = (Vec::new(), Vec::new(), Vec::new());
         let mut add = |held: &Arc<Held>, files: Vec<CachedFile>, is_served: bool| {
+            let is_borrowed = self.host.disk_cache.borrowed.lock().contains_key(&held.id());
             for file in files.into_iter().filter(|file| file.is_remote || held.journal.is_some()) {
                 let is_due = !failed_at.contains_key(&file.id);
                 let may_evict = is_due && is_served && held.journal.is_some();
-                candidates.push(Candidate { file, may_evict, may_fill: is_due });
+                candidates.push(Candidate { file, may_evict, may_fill: is_due && !is_borrowed });
                 owners.push(Arc::clone(held));
             }
         };
@@ -240,7 +246,9 @@ impl Work {
         if let Some(stored) = &held.stored {
             partition.redirect_remote_files(stored).await.map_err(failed)?;
         }
-        if is_filled {
+        // Building filters reads the key columns, which pays for a borrowed partition only if it is written.
+        let borrowed_at = self.host.disk_cache.borrowed.lock().get(&held.id()).copied();
+        if is_filled && borrowed_at.is_none_or(|version| partition.version() > version) {
             partition.filter_remote_keys().await.map_err(failed)?;
         }
         if let Some(journal) = held.journal.as_ref().filter(|_| !partition.tuning().follows)

@@ -151,7 +151,7 @@ impl PartitionHost {
     }
 
     /// Calls the first scheduler that answers.
-    async fn ask_scheduler(&self, call: &str, body: Bytes) -> Result<Bytes> {
+    pub(super) async fn ask_scheduler(&self, call: &str, body: Bytes) -> Result<Bytes> {
         let mut last = Error::unavailable("no scheduler is known");
         for url in self.cluster.schedulers() {
             match node_calls::call(self.copies.channels().get(&url)?, call, body.clone(), CALL_TIMEOUT).await {

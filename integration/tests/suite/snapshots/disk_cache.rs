@@ -1,4 +1,6 @@
 //! Partitions that are served from the store: after a loss, after a move, and when the disk is too small for them.
+mod restarts;
+
 use std::{fs, path::Path};
 
 use ancho_common::error::ErrorKind;

@@ -68,6 +68,13 @@ pub fn hand_over(state: &ClusterState, executor: &ExecutorId, policy: &Placement
     MovePlan { moves: own.take(policy.max_placements).collect() }
 }
 
+/// Whether a partition that was handed over may still go back, or is on its way. Its owner need not fill its disk with it.
+#[must_use]
+pub fn is_borrowed(state: &ClusterState, partition: PartitionId) -> bool {
+    state.hand_overs().values().any(|known| known.partitions.contains(&partition))
+        || state.moves.get(&partition).is_some_and(|known| !known.adds)
+}
+
 /// Ends the hand-overs of executors that are back or `given_up`.
 #[must_use]
 pub fn give_back(state: &ClusterState, given_up: &BTreeSet<ExecutorId>) -> Vec<DepartureChange> {

@@ -87,7 +87,8 @@ fn a_first_load_gets_all_partitions_and_fills_one_for_each_executor_at_a_time() 
 #[test]
 fn a_window_knows_the_rows_that_the_table_will_have() {
     let (cluster, table) = table_of(ClusterVersion::V4, &[100; 16]);
-    let window = |overwrites| POLICY.window(&cluster.0, &cluster.0.tables[&table], Size { rows: 7, bytes: 1 }, overwrites);
+    let window =
+        |overwrites| POLICY.window(&cluster.0, &cluster.0.tables[&table], Size { rows: 7, bytes: 1 }, overwrites);
     assert_eq!([false, true].map(|overwrites| window(overwrites).unwrap().table_rows), [1607, 7]);
 }
 

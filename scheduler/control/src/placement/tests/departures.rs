@@ -4,7 +4,7 @@ use ancho_core::{release::ClusterVersion, snapshot::SnapshotLocation};
 use super::{moves::carry_out, *};
 use crate::{
     placement::{
-        departures::{expire, give_back, hand_over, is_handing_over, may_hand_over, stop_matters},
+        departures::{expire, give_back, hand_over, is_borrowed, is_handing_over, may_hand_over, stop_matters},
         moves::{MovePlan, due},
     },
     state::{AddedCommand, AnyCommand, AnyRequest, DepartureChange, MoveAction, MoveStep},
@@ -75,17 +75,23 @@ fn only_journaled_partitions_are_handed_over_and_they_are_given_back() {
 
     stopped(&mut state, "e0");
     assert_eq!(give_back(&state, &BTreeSet::new()), []);
+    let borrowed = |state: &ClusterState| {
+        state.tables[&journaled].partitions.values().filter(|partition| is_borrowed(state, partition.id)).count()
+    };
+    assert_eq!(borrowed(&state), 2);
     let mut late = state.clone();
     for ended in give_back(&late, &BTreeSet::from([id("e0")])) {
         change(&mut late, ended);
     }
     assert!(late.hand_overs().is_empty() && late.moves.is_empty());
+    assert_eq!(borrowed(&late), 0);
 
     apply(&mut state, register("e0", "2"));
     assert!(due(&state, &PlacementPolicy::default()).is_empty(), "balancing would choose other partitions");
     for ended in give_back(&state, &BTreeSet::new()) {
         change(&mut state, ended);
     }
+    assert_eq!(borrowed(&state), 2, "they are on their way back");
     step_all(&mut state, &MoveAction::Copy);
     step_all(&mut state, &MoveAction::Switch { version: 1, incarnation: "2".into() });
     assert_eq!(owners(&state, journaled), before);
