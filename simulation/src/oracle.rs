@@ -13,7 +13,8 @@ use ancho_common::{
     release::ClusterVersion,
 };
 use ancho_control::state::{
-    ClusterState, Command, CommittedPart, Liveness, Outcome, Partition, Request, Response, TableName, violations,
+    AddedCommand, AnyCommand, ClusterState, Command, CommittedPart, Liveness, Outcome, Partition, Request, Response,
+    TableName, violations,
 };
 use ancho_executor::session::Lease;
 
@@ -114,6 +115,8 @@ pub struct Oracle {
     orphans: BTreeSet<(PartitionId, u64)>,
     /// Executors that are to crash after this step.
     pub(crate) crashes: Vec<usize>,
+    /// Executors that wait for a hand-over before they stop: their incarnations, and since when.
+    pub(crate) stopping: BTreeMap<ExecutorId, (String, Time)>,
     /// Parts that were prepared only because `ExecutorEpoch` is removed.
     pub(crate) unfenced: BTreeSet<(WriteId, PartitionId)>,
     pub(crate) promises: BTreeMap<WriteId, commits::Promise>,
@@ -311,7 +314,9 @@ impl Oracle {
             if partition.version > 0 {
                 self.failed_over(partition, store);
             }
-            if matches!(request.command, Command::StartMoves { .. }) && partition.version == 0 {
+            let is_give_back =
+                matches!(self.added.unpack(request).command, AnyCommand::Added(AddedCommand::Departures(_)));
+            if (is_give_back || matches!(request.command, Command::StartMoves { .. })) && partition.version == 0 {
                 // Whatever is read or staged there under the former epoch is nothing, and never committed.
                 continue;
             }

@@ -33,6 +33,8 @@ const SITUATIONS: &[&str] = &[
     "commit with mixed releases",
     "command of a later version",
     "refused upgrade",
+    "hand-over",
+    "give-back",
     "eviction",
     "fill",
     "remote read",

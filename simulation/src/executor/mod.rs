@@ -183,6 +183,10 @@ impl Executor {
         }
     }
 
+    pub(crate) fn incarnation(&self) -> &str {
+        &self.incarnation
+    }
+
     /// The process is asked to stop.
     pub fn stop(&mut self, context: &mut Context<'_>) {
         self.stopping = true;

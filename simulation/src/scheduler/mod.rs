@@ -1,6 +1,7 @@
 //! A simulated scheduler. Its state machine, its ledger of sessions, the claims and assignments of executors, the placement of
 //! partitions and their stamping are the real code; messages, timers and the log under them are simulated.
 mod commit;
+mod departures;
 mod duties;
 mod index;
 mod moving;
@@ -197,6 +198,7 @@ impl Scheduler {
                 self.raft.tick(context.now, context.rng);
                 self.sweep(context);
                 self.tend_sessions(context);
+                self.hand_over(context);
                 self.move_on(context);
                 self.begin_publication(context);
                 self.tend_layouts(context);
@@ -309,6 +311,7 @@ impl Scheduler {
     fn place(&mut self, context: &mut Context<'_>) {
         let Some(term) = self.led else { return };
         let (mut given_up, next) = self.absence.look(&self.state, context.now.into());
+        self.give_back(term, &given_up, context);
         let quarantine = &self.suspicions.quarantine;
         let (barred, release) = quarantine.barred(&self.state, context.now.into());
         given_up.extend(barred.iter().filter(|id| quarantine.is_overdue(id)).cloned());

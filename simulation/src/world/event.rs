@@ -1,4 +1,6 @@
 //! Events in the order of time.
+use std::time::Duration;
+
 use crate::{
     clock::Time,
     context::Timer,
@@ -7,11 +9,26 @@ use crate::{
 
 /// Something that is due.
 pub(super) enum Event {
-    Deliver { from: Node, to: Node, start: u64, message: Message },
-    Remind { node: Node, start: u64, timer: Timer },
+    Deliver {
+        from: Node,
+        to: Node,
+        start: u64,
+        message: Message,
+    },
+    Remind {
+        node: Node,
+        start: u64,
+        timer: Timer,
+    },
     Start(Node),
     Open(Vec<(Node, Node)>),
     Clear,
+    /// This start of an executor stops once its hand-over has ended, and is then down for so long.
+    Stop {
+        executor: usize,
+        start: u64,
+        down: Duration,
+    },
     Resume(Node),
 }
 

@@ -68,6 +68,8 @@ pub struct World {
     /// `None` while a check is removed that protects no file, so that the run fails for that check's own reason.
     files: Option<Files>,
     weights: Weights,
+    /// Executors that are asked to stop hand partitions over first.
+    hands_over: bool,
     trace: Option<Vec<String>>,
 }
 
@@ -110,6 +112,8 @@ impl World {
             store: Store::default(),
             files: fences.iter().all(|fence| fence.is_hold()).then(|| Files::new(seed, executors)),
             weights,
+            // By random numbers of its own, so that the other runs take the same course with and without it.
+            hands_over: StdRng::seed_from_u64(seed.rotate_left(32)).random_bool(0.5),
             trace: traced.then(Vec::new),
         };
         for _ in 0..members {
@@ -244,6 +248,7 @@ impl World {
                     self.network.cut.remove(&way);
                 }
             }
+            Event::Stop { executor, start, down } => self.stop_when_due(executor, start, down),
             Event::Clear => self.network.clear(),
             Event::Resume(node) => self.resume(node),
             Event::Deliver { from, to, start, message } => {

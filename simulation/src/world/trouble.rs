@@ -2,6 +2,7 @@
 use std::time::Duration;
 
 use ancho_common::ids::ExecutorId;
+use ancho_control::placement::departures;
 use rand::{Rng, seq::IteratorRandom};
 
 use super::{Running, World, event::Event};
@@ -9,6 +10,9 @@ use crate::{
     fault::Fault,
     message::{Down, Message, Node},
 };
+
+/// How long an executor waits for its hand-over; shorter than in the product, to fit into a run.
+const HAND_OVER_LIMIT: Duration = Duration::from_secs(6);
 
 impl World {
     pub(super) fn strike(&mut self, fault: Fault) {
@@ -35,12 +39,15 @@ impl World {
             Fault::Store(share, lasts) => self.store.trouble = (share, self.now + lasts),
             Fault::ClockJump(scheduler, by) => self.schedulers[scheduler].clock.wall_offset_ms += by,
             Fault::Stop(executor, down) => {
-                self.with(Node::Executor(executor), |node, context| {
-                    if let Running::Executor(executor) = node {
-                        executor.stop(context);
-                    }
-                });
-                self.push(self.now + down, Event::Start(Node::Executor(executor)));
+                let (process, id) = (&self.executors[executor], self.disks[executor].id.clone());
+                let start = process.start;
+                if let Some(running) = &process.running
+                    && self.hands_over
+                    && departures::stop_matters(&self.oracle.state, &id)
+                {
+                    self.oracle.stopping.insert(id, (running.incarnation().to_owned(), self.now));
+                }
+                self.stop_when_due(executor, start, down);
             }
             Fault::Wipe { executor, identity, down } => {
                 self.kill(Node::Executor(executor));
@@ -56,6 +63,25 @@ impl World {
                 self.push(self.now + down, Event::Start(Node::Executor(executor)));
             }
         }
+    }
+
+    /// Stops an executor, unless it still waits for its hand-over.
+    pub(super) fn stop_when_due(&mut self, executor: usize, start: u64, down: Duration) {
+        let node = Node::Executor(executor);
+        if self.is_late(node, start) {
+            return;
+        }
+        let waiting = self.oracle.stopping.get(&self.disks[executor].id);
+        if waiting.is_some_and(|(_, since)| self.now < *since + HAND_OVER_LIMIT) {
+            return self.push(self.now + Duration::from_millis(100), Event::Stop { executor, start, down });
+        }
+        self.oracle.stopping.remove(&self.disks[executor].id);
+        self.with(node, |node, context| {
+            if let Running::Executor(executor) = node {
+                executor.stop(context);
+            }
+        });
+        self.push(self.now + down, Event::Start(node));
     }
 
     /// Restarts a node of an old release with the newest one.
@@ -113,6 +139,7 @@ impl World {
             Node::Executor(at) => {
                 if self.executors[at].running.take().is_some() {
                     self.oracle.stopped(&self.disks[at].id);
+                    self.oracle.stopping.remove(&self.disks[at].id);
                 }
                 self.executors[at].start += 1;
                 self.executors[at].paused_until = self.now;
