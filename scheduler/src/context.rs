@@ -595,6 +595,9 @@ impl StatementContext {
                 && let Ok(attempt) = &attempt
             {
                 PastTables::prefer(attempt.session());
+                if self.within.is_some() {
+                    PastTables::prefer_for_moved(attempt.session(), self.node.state());
+                }
             }
             let work = &work;
             // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.

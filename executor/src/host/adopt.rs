@@ -1,11 +1,17 @@
 //! Partitions that come from another executor, or go to one: what is to be copied, how a copy takes its place, and what is
 //! kept of a partition that was handed over.
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    os::unix::fs::MetadataExt,
+    path::Path,
+};
 
 use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
 };
+use cayenne::Partition;
 use tracing::info;
 use uuid::Uuid;
 
@@ -16,6 +22,9 @@ use super::{
     slot::{Slot, Store},
 };
 use crate::fetch::{CopyOrder, put_in_place};
+
+/// The largest partition that is verified while statements wait for its new owner.
+const MAX_VERIFIED_BYTES: u64 = 16 << 20;
 
 impl PartitionHost {
     /// What is to be copied of these partitions: those of other executors, and own ones that are not here yet. Also those
@@ -77,7 +86,6 @@ impl PartitionHost {
             slot.set_store(Store::Open(copy));
             return Ok(());
         }
-        // A copy is better than what was left here at the same version: that may be why it was made.
         let Some(copy) = self.copies.take(slot.id, needed.max(here.unwrap_or(0))).await else {
             if here.is_some_and(|version| version >= needed) {
                 self.copies.taken(slot.id);
@@ -98,6 +106,14 @@ impl PartitionHost {
                 None => Ok(()),
             };
         };
+        if let Store::Open(own) = &store
+            && own.version() == copy.version
+            && is_better_than_copy(own, &copy.dir, assignment).await
+        {
+            self.copies.taken(slot.id);
+            info!(place = %assignment.place(), version = copy.version, "a partition came back unchanged");
+            return Ok(());
+        }
         if matches!(store, Store::Missing) {
             // A restore that is at work has the directory; one that pauses must not come back to it.
             if self.is_restoring(slot) {
@@ -149,4 +165,37 @@ impl PartitionHost {
         self.leave_alone(&partition).await;
         Ok(())
     }
+}
+
+/// Whether a partition that was left here should stay, because it has former versions that its copy lacks. In doubt the
+/// copy wins: it may have been made because this one is corrupt, or has other files than its primary.
+async fn is_better_than_copy(own: &Partition, copy: &Path, assignment: &Assignment) -> bool {
+    let version = own.version();
+    let has_history = version > 1 && own.pin(Some(version - 1)).is_ok();
+    if !has_history || assignment.replicated || own.is_retired() || own.damage().is_some() {
+        return false;
+    }
+    // Nobody has kept its objects in the store from being deleted.
+    if !own.remote_files().is_empty() || cayenne::has_cold_files(own.dir()) {
+        return false;
+    }
+    let Ok(pin) = own.pin(None) else { return false };
+    let Ok(manifest) = pin.export().await else { return false };
+    let committed = assignment.commits.get(&version).map(|write| write.0);
+    if committed.is_none() || committed != manifest.write.as_ref().map(|write| write.id) {
+        return false;
+    }
+    if own.local_bytes() <= MAX_VERIFIED_BYTES {
+        return own.verify().await.is_ok_and(|report| report.damaged.is_empty());
+    }
+    // The copy has linked the files that it found intact. Those in the metastore are in neither directory.
+    let (dir, copy) = (own.dir().to_owned(), copy.to_owned());
+    let are_linked = tokio::task::spawn_blocking(move || {
+        let inode = |dir: &Path, name: &str| fs::metadata(dir.join(name)).ok().map(|file| file.ino());
+        manifest.files.iter().all(|file| {
+            let name = file.name();
+            !file.is_in_pieces(&dir) && inode(&dir, &name) == inode(&copy, &name)
+        })
+    });
+    are_linked.await.unwrap_or(false)
 }

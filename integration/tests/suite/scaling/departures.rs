@@ -1,5 +1,6 @@
 //! Executors that are drained or stopped, and come back.
 use ancho_cli::connection::{Connection, Outcome};
+use ancho_common::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{first_column, single_integer},
@@ -53,6 +54,68 @@ fn a_stopping_executor_hands_journaled_partitions_over_and_gets_them_back() {
         cluster.wait_executors_ready().await?;
         ensure!(listed(&client, "epoch").await? == epochs, "a stop of all has moved partitions");
         ensure!(count(&client, "fixed").await? == ROWS);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn former_versions_outlast_a_hand_over() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let store = tempfile::tempdir()?;
+        let mut cluster = ProcessBuilder::default().scheduler_flags("--restart-grace 1h").start().await?;
+        let client = cluster.client(0)?;
+        // A table that is older than the location has an asynchronous journal, which skips versions.
+        fill(&client, "lagging").await?;
+        client.apply(&format!("runtime: {{ state: {{ location: 'file://{}/' }} }}", store.path().display())).await?;
+        fill(&client, "exact").await?;
+        let before = listed(&client, "owners").await?;
+        let open = client.begin().await?;
+        let joined = "lagging JOIN exact USING (k)";
+        ensure!(count(&open, joined).await? == ROWS);
+        for _ in 0..4 {
+            grow(&client, "lagging").await?;
+        }
+        grow(&client, "exact").await?;
+
+        cluster.stop_executor(1).await?;
+        ensure!(count(&open, "exact").await? == ROWS);
+        // Its partitions come back as copies, so only the journal has the transaction's version.
+        grow(&client, "exact").await?;
+        cluster.start_executor(1)?;
+        wait_until("the partitions are back", MOVE_LIMIT, || async {
+            Ok((listed(&client, "owners").await? == before).then_some(()))
+        })
+        .await?;
+        wait_for(&client, 0, "system.moves").await?;
+
+        ensure!(count(&open, joined).await? == ROWS);
+        ensure!(count(&open, "exact WHERE k < 10").await? == 10);
+        open.commit().await?;
+        for version in 1..=5 {
+            let rows = count(&client, &format!("lagging FOR VERSION AS OF {version}")).await?;
+            ensure!(rows == version * ROWS, "{rows} rows at version {version}");
+        }
+        grow(&client, "lagging").await?;
+        ensure!(count(&client, "lagging").await? == 6 * ROWS && count(&client, "exact").await? == 3 * ROWS);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_transaction_whose_version_was_left_behind_gets_a_conflict() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ProcessBuilder::default().start().await?;
+        let client = cluster.client(0)?;
+        fill(&client, "t").await?;
+        let open = client.begin().await?;
+        ensure!(count(&open, "t").await? == ROWS);
+        grow(&client, "t").await?;
+        client.action("ancho.drain", r#"{"executor":"executor-2"}"#).await?;
+        wait_for(&client, 1, "system.executors WHERE partitions = 0").await?;
+        let Err(failure) = open.query("SELECT sum(k) FROM t").await else { bail!("nobody has that version") };
+        ensure!(failure.kind() == ErrorKind::Conflict && failure.to_string().contains("has moved"), "{failure}");
         cluster.stop().await
     });
 }
@@ -122,9 +185,13 @@ fn an_executor_that_owns_nothing_is_forgotten_after_ten_minutes_down() {
     });
 }
 
-/// A table of four partitions without a journal.
+/// A table of four partitions, without a journal unless the cluster has a location.
 async fn fill(client: &Client, table: &str) -> anyhow::Result<()> {
     client.update(&format!("CREATE TABLE {table} (k BIGINT) PARTITION BY (bucket(4, k))")).await?;
+    grow(client, table).await
+}
+
+async fn grow(client: &Client, table: &str) -> anyhow::Result<()> {
     ensure!(client.update(&format!("INSERT INTO {table} SELECT value FROM range({ROWS})")).await? == ROWS);
     Ok(())
 }

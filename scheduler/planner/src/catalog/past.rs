@@ -2,16 +2,16 @@
 //!
 //! A table function cannot wait for a store. It notes what it needs and fails; that is fetched, and planning starts again.
 use std::sync::{
-    Arc,
+    Arc, OnceLock,
     atomic::{AtomicBool, Ordering},
 };
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::TableId,
     snapshot::SnapshotSet,
 };
-use ancho_control::state::{ClusterState, Table, TableName, undo::Point};
+use ancho_control::state::{ClusterState, Partition, Table, TableName, undo::Point};
 use datafusion::{catalog::Session, datasource::TableProvider, execution::SessionState};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -54,6 +54,8 @@ pub struct PastTables {
     opener: Box<dyn PastOpener>,
     state: Arc<ClusterState>,
     preferred: AtomicBool,
+    /// The newest state, if `state` is a transaction's snapshot that owners have refused to read.
+    newest: OnceLock<Arc<ClusterState>>,
     wanted: Mutex<Option<Lookup>>,
     found: Mutex<Vec<(Lookup, Result<Past>)>>,
 }
@@ -62,13 +64,47 @@ impl PastTables {
     /// With nothing looked up yet.
     #[must_use]
     pub fn new(opener: Box<dyn PastOpener>, state: Arc<ClusterState>) -> Self {
-        Self { opener, state, preferred: AtomicBool::new(false), wanted: Mutex::default(), found: Mutex::default() }
+        Self {
+            opener,
+            state,
+            preferred: AtomicBool::new(false),
+            newest: OnceLock::new(),
+            wanted: Mutex::default(),
+            found: Mutex::default(),
+        }
     }
 
     /// Has a session read from the store also those former versions that executors should still have.
     pub fn prefer(session: &SessionState) {
         if let Some(tables) = session.config().get_extension::<Self>() {
             tables.preferred.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Has a transaction's statement read from the store the tables whose partitions have moved since its snapshot.
+    pub fn prefer_for_moved(session: &SessionState, newest: Arc<ClusterState>) {
+        if let Some(tables) = session.config().get_extension::<Self>() {
+            tables.newest.get_or_init(|| newest);
+        }
+    }
+
+    /// The state that [`Self::prefer_for_moved`] was given.
+    pub(super) fn newest(&self) -> Option<&Arc<ClusterState>> {
+        self.newest.get()
+    }
+
+    /// The rows of exactly this version of a table, if its journals have it.
+    pub(super) async fn rows_of(&self, newest: &ClusterState, table: &Table) -> Result<Option<Arc<dyn TableProvider>>> {
+        let point = Point::Version(table.version);
+        let is_kept = |now: &Arc<Table>| newest.keeps_history(now) && matches!(newest.layout_at(now, point), Ok(None));
+        if !newest.tables.get(&table.id).is_some_and(is_kept) {
+            return Ok(None);
+        }
+        let lookup = Lookup::History(table.id, point);
+        match self.opener.open(newest, &lookup).await {
+            Ok(past) => Ok(Some(past.rows)),
+            Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
         }
     }
 
@@ -102,4 +138,10 @@ impl PastTables {
         tables.found.lock().push((lookup, past));
         true
     }
+}
+
+/// Whether a version is older than the primary's copy. The primary then has it only if it owned the partition before.
+pub(super) fn precedes_primary(partition: &Partition, version: u64) -> bool {
+    let joined_at = partition.owners.first().and_then(|primary| partition.joined_at.get(primary));
+    joined_at.is_some_and(|at| (1..*at).contains(&version))
 }

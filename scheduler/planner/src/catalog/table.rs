@@ -2,6 +2,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
+    error::Error,
     ids::PartitionId,
     partition::{PartitionKey, Partitioner, key},
     plan::{
@@ -24,7 +25,11 @@ use datafusion::{
     physical_plan::{ExecutionPlan, union::UnionExec},
 };
 
-use super::{aggregates, scope::Scope};
+use super::{
+    aggregates,
+    past::{PastTables, precedes_primary},
+    scope::Scope,
+};
 use crate::{
     distribute::{
         compute_group::ComputeGroup,
@@ -266,11 +271,46 @@ impl TableProvider for AnchoTable {
         filters: &[Expr],
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        self.plan_scan(state, projection, filters, limit)
+        match self.in_journals(state, projection, filters).await? {
+            Some(rows) => rows.scan(state, projection, filters, limit).await,
+            None => self.plan_scan(state, projection, filters, limit),
+        }
     }
 }
 
 impl AnchoTable {
+    /// The same rows in the store, if a transaction reads a version that the new owners of its partitions lack.
+    ///
+    /// # Errors
+    /// `Conflict` if the store cannot stand in, since waiting would not bring the version back.
+    async fn in_journals(
+        &self,
+        session: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+    ) -> ancho_common::error::Result<Option<Arc<dyn TableProvider>>> {
+        let Some(past) = session.config().get_extension::<PastTables>() else { return Ok(None) };
+        let Some(newest) = past.newest() else { return Ok(None) };
+        let Some(topology) = session.config().get_extension::<Topology>() else { return Ok(None) };
+        // This also records the read.
+        let read = self.source((session, topology.as_ref()), projection, filters)?.partitions;
+        let moved = read.iter().map(|placed| placed.scan).find(|scan| {
+            newest.find_partition(scan.partition).is_some_and(|(_, now)| precedes_primary(now, scan.version))
+        });
+        let Some(moved) = moved.map(|scan| scan.partition) else { return Ok(None) };
+        let is_changed = self.table.partitions.keys().any(|partition| topology.staged.contains_key(partition));
+        let is_whole = session.config().get_extension::<OnlyPartitions>().is_none() && self.shown == self.schema;
+        let rows = if is_whole && !is_changed { past.rows_of(newest, &self.table).await? } else { None };
+        match rows.filter(|rows| rows.schema() == self.schema) {
+            Some(rows) => Ok(Some(rows)),
+            None => Err(Error::conflict(format!(
+                "partition {moved} of table {} has moved, and its new owner lacks the version that the transaction \
+                 reads; run the transaction again",
+                self.table.name
+            ))),
+        }
+    }
+
     fn plan_scan(
         &self,
         state: &dyn Session,

@@ -10,7 +10,7 @@ use ancho_common::{
     plan::{host::VERSION_RETENTION, snapshot_scan::SnapshotSource},
     walk::Walk,
 };
-use ancho_control::state::{ClusterState, Partition, Table, TableName, undo::Point};
+use ancho_control::state::{ClusterState, Table, TableName, undo::Point};
 use ancho_sql::{
     parse::as_of::{AT_SNAPSHOT, AT_TIME, AT_VERSION, FUNCTIONS},
     passes,
@@ -31,7 +31,7 @@ use datafusion::{
 
 use super::{
     guard::Guard,
-    past::{Lookup, Past, PastTables},
+    past::{Lookup, Past, PastTables, precedes_primary},
     published::PublishedTable,
     scope::Scope,
     table::AnchoTable,
@@ -273,6 +273,13 @@ fn at_point(session: &dyn Session, topology: &Topology, table: &Arc<Table>, poin
             let same = Lookup::History(table.id, Point::Version(held.version));
             return Ok(PastTables::get(session, same).unwrap_or(held));
         }
+        // An asynchronous journal skips versions, which an owner that got its partitions back may still have.
+        if !PastTables::is_preferred(session)
+            && let Ok(former) = former_table(&topology.state, table, point)
+        {
+            let same = Lookup::History(table.id, Point::Version(former.version));
+            return Ok(PastTables::get(session, same).unwrap_or_else(|_| held_as(table, former)));
+        }
     }
     PastTables::get(session, Lookup::History(table.id, point))
 }
@@ -311,20 +318,29 @@ fn in_former_layout(
 }
 
 fn on_executors(state: &ClusterState, table: &Arc<Table>, point: Point) -> Result<Past> {
+    let former = former_table(state, table, point)?;
+    if let Some(moved) = former.partitions.values().find(|p| precedes_primary(p, p.version)) {
+        return Err(Error::not_found(format!(
+            "version {} of table {} is not kept: partition {} has changed hands since; read a later one",
+            former.version, table.name, moved.id
+        )));
+    }
+    Ok(held_as(table, former))
+}
+
+/// A table at a point that is recent enough for executors to keep.
+fn former_table(state: &ClusterState, table: &Arc<Table>, point: Point) -> Result<Table> {
     let version = match point {
         Point::Version(version) => version,
         Point::Time(at_ms) => state.table_version_at(table, at_ms)?,
     };
-    let former = state.table_as_of(table, version, now_ms(), VERSION_RETENTION.saturating_sub(MARGIN))?;
-    let joined_at = |p: &Partition| p.owners.first().and_then(|primary| p.joined_at.get(primary)).copied().unwrap_or(0);
-    if let Some(moved) = former.partitions.values().find(|p| (1..joined_at(p)).contains(&p.version)) {
-        return Err(Error::not_found(format!(
-            "version {version} of table {} is not kept: partition {} has changed hands since; read a later one",
-            table.name, moved.id
-        )));
-    }
+    state.table_as_of(table, version, now_ms(), VERSION_RETENTION.saturating_sub(MARGIN))
+}
+
+fn held_as(table: &Arc<Table>, former: Table) -> Past {
+    let version = former.version;
     let rows = Arc::new(AnchoTable::for_clients(Arc::new(former)));
-    Ok(Past { rows, version, table: Some(Arc::clone(table)), snapshot: None })
+    Past { rows, version, table: Some(Arc::clone(table)), snapshot: None }
 }
 
 fn literal(expr: &Expr, what: &str) -> Result<ScalarValue> {
