@@ -218,7 +218,9 @@ async fn a_copy_serves_at_once_and_fetches_each_block_once() {
 async fn a_copy_preloads_the_columns_that_its_owner_has_in_memory() {
     let (dir, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let cached = || PartitionOptions { cache: ReadCache::new(1 << 20).with_segments(16 << 20), ..uncached() };
-    let (owner, store) = stored(dir.path(), 2, cached()).await;
+    let (owner, store) = stored(dir.path(), 2, uncached()).await;
+    owner.close();
+    let owner = reopen(dir.path(), cached()).await;
     count(&owner, &[0]).await.unwrap();
     let columns = owner.cached_columns().unwrap();
     assert_eq!(columns.iter().map(|(_, columns)| columns.as_slice()).collect::<Vec<_>>(), [[0], [0]]);

@@ -245,7 +245,7 @@ fn ahead_of_their_units(
         let known = &state.moves[id];
         match copies.of(*id, known) {
             Some((_, copied)) if copied.version.is_some() && known.phase == MovePhase::Copying => {
-                whole.push((id, unit))
+                whole.push((id, unit));
             }
             Some((_, copied)) if copied.version.is_some() || !copied.fault.is_empty() => {}
             _ => drop(incomplete.insert(unit)),
