@@ -6,7 +6,7 @@ use ancho_common::{
     snapshot::{StoredObject, pack::Addresses},
 };
 use bytes::Bytes;
-use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, PartitionManifest, PinnedVersion, StagedManifest};
+use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, PartitionManifest, PinnedVersion, StagedManifest, StoreFolder};
 use futures::future::try_join;
 use uuid::Uuid;
 
@@ -115,7 +115,10 @@ impl Uploader {
         let manifest = if with_indexes { pin.export_with_indexes().await } else { pin.export().await };
         let mut manifest = manifest.map_err(not_exported)?.without_cold_files();
         let (mut packed, mut missing) = (Addresses::new(), Vec::new());
+        // A new primary does not know what earlier writes have uploaded, and would copy its remote files onto themselves.
+        let remote = self.remote_in_journal();
         self.known(|known| {
+            known.add_objects(manifest.files.iter().map(|file| file.id).filter(|id| remote.contains(id)));
             for file in manifest.files.iter().filter(|file| !known.has_object(file.id)) {
                 match known.address(file.id) {
                     Some(key) => drop(packed.insert(file.id, key)),
@@ -130,6 +133,19 @@ impl Uploader {
             self.put_runs(&mut manifest).await;
         }
         Ok(Draft { manifest, small, packed, begun })
+    }
+
+    /// The current files that are remote, and whose objects are in this journal.
+    fn remote_in_journal(&self) -> BTreeSet<Uuid> {
+        let is_here = |at: &StoreFolder| at.location == self.location && at.folder == self.folder;
+        let held = self.partition.remote_files().into_iter().filter(|(_, at)| is_here(at));
+        let held: BTreeSet<Uuid> = held.map(|(id, _)| id).collect();
+        if held.is_empty() {
+            return held;
+        }
+        // An eviction holds an object before it knows whether there is one.
+        let remote = self.partition.cached_files().into_iter().filter(|file| file.is_remote);
+        remote.map(|file| file.id).filter(|id| held.contains(id)).collect()
     }
 
     async fn put_runs(&self, manifest: &mut PartitionManifest) {
