@@ -6,6 +6,7 @@ use ancho_common::error::Error;
 
 use super::{
     Assignment, PartitionHost,
+    scrub::find_spares,
     slot::{Slot, Store},
 };
 use crate::snapshots::{Restore, Snapshots, Wanted, newest_version};
@@ -109,20 +110,21 @@ impl PartitionHost {
             }
         };
         let (host, restored) = (Arc::downgrade(self), Arc::clone(slot));
-        let restore = Restore::begin(&self.snapshots, wanted, tell, move |partition| async move {
-            let Some(host) = host.upgrade() else { return };
-            {
-                let _work = restored.work.lock().await;
-                if restored.epoch().is_none() || !matches!(restored.store(), Store::Missing) {
-                    return;
+        let restore =
+            Restore::begin(&self.snapshots, wanted, find_spares(self, slot.id), tell, move |partition| async move {
+                let Some(host) = host.upgrade() else { return };
+                {
+                    let _work = restored.work.lock().await;
+                    if restored.epoch().is_none() || !matches!(restored.store(), Store::Missing) {
+                        return;
+                    }
+                    restored.set_store(Store::Open(partition));
                 }
-                restored.set_store(Store::Open(partition));
-            }
-            host.try_again(&restored).await;
-            host.disk_cache.changed.notify_one();
-            // Last, since it ends this very task.
-            host.snapshots.running.lock().remove(&restored.id);
-        });
+                host.try_again(&restored).await;
+                host.disk_cache.changed.notify_one();
+                // Last, since it ends this very task.
+                host.snapshots.running.lock().remove(&restored.id);
+            });
         let hindrance = restore.hindrance();
         running.insert(slot.id, restore);
         hindrance

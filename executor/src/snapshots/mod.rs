@@ -5,6 +5,7 @@
 //! * `journal` – each write goes there before its commit, where the table promises that; `replay`: and comes back
 //! * `stores` – the open stores, and reads of remote files; `source`: the files of one, for an installation
 //! * `restore` – the installation of a partition whose rows are not on this disk; `turns`: in which order
+//! * `spares` – other copies of the files that a restore finds missing or corrupt
 //! * `difference` – what a partition lacks of a snapshot, as a staged write
 //! * `read` – the rows of a snapshot for a statement; `stored`: whether they are what it says
 mod bucket;
@@ -14,6 +15,7 @@ mod read;
 mod replay;
 mod restore;
 mod source;
+mod spares;
 mod stored;
 mod stores;
 mod turns;
@@ -39,10 +41,11 @@ pub(crate) use self::{
     bucket::Bucket,
     journal::{Background, Journal, Packer, Prepared, Uploader},
     restore::{Restore, Wanted, newest_version},
+    spares::{FindSpares, Spare},
     stores::as_io,
     upload::{arrived, files_of, objects_of, upload_files, upload_missing_metadata, upload_runs},
 };
-use self::{source::StoredFiles, stores::Stores, turns::Turns};
+use self::{source::StoredFiles, spares::Spares, stores::Stores, turns::Turns};
 use crate::{fetch::Throttle, options::RestoreLimits};
 
 /// Partitions that are uploaded at a time. Small ones mostly wait for the store's answers.
@@ -115,6 +118,17 @@ impl Snapshots {
 
     /// The data files in a folder of a store. With a `cache`, an installation leaves the large ones there.
     fn files_through(&self, location: &str, folder: &str, cache: Option<&Arc<DiskCache>>) -> Result<Arc<StoredFiles>> {
+        self.files_with_spares(location, folder, cache, None)
+    }
+
+    /// The same. What the folder lacks is read from `spares`.
+    fn files_with_spares(
+        &self,
+        location: &str,
+        folder: &str,
+        cache: Option<&Arc<DiskCache>>,
+        spares: Option<&Arc<Spares>>,
+    ) -> Result<Arc<StoredFiles>> {
         let at = StoreFolder { location: location.to_owned(), folder: folder.to_owned() };
         Ok(Arc::new(StoredFiles {
             store: self.store(location)?,
@@ -122,6 +136,7 @@ impl Snapshots {
             packed: Mutex::default(),
             throttle: Arc::clone(&self.stores.throttle),
             remote: cache.map(|cache| RemoteSource { cache: Arc::clone(cache), folder: at }),
+            spares: spares.cloned(),
         }))
     }
 

@@ -30,7 +30,7 @@ pub(super) async fn replay(
     let mut writes = stream::iter(manifests).map(read).buffered(READ_AHEAD).boxed();
     for entry in entries {
         let (write, version) = (write_id(&entry.write_id)?, partition.version() + 1);
-        let failed = |e| from_store(&format!("replaying version {version}"), e);
+        let failed = |e| source.failed(&format!("replaying version {version}"), e);
         let stored = writes.next().await.transpose().map_err(|e| Error::internal(format!("reading a journal: {e}")))?;
         if let Some(stored) = stored.transpose()?.flatten().map(Arc::new) {
             partition.stage_copy(&stored.manifest, Arc::clone(&stored) as _, options).await.map_err(failed)?;

@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
-use super::{Snapshots, replay::replay, source::from_store};
+use super::{FindSpares, Snapshots, replay::replay, spares::Spares};
 use crate::metric;
 
 /// The first pause after a failure; it doubles.
@@ -71,6 +71,7 @@ impl Restore {
     pub(crate) fn begin<F>(
         snapshots: &Arc<Snapshots>,
         wanted: Wanted,
+        find_spares: FindSpares,
         tell: impl Fn(Error) + Send + 'static,
         done: impl FnOnce(Partition) -> F + Send + 'static,
     ) -> Self
@@ -85,7 +86,7 @@ impl Restore {
         });
         let (snapshots, own) = (Arc::clone(snapshots), Arc::clone(&job));
         let task = async move {
-            let mut work = Box::pin(own.run(&snapshots));
+            let mut work = Box::pin(own.run(&snapshots, &find_spares));
             loop {
                 match tokio::time::timeout(TELL_EVERY, &mut work).await {
                     Ok(partition) => return done(partition).await,
@@ -140,10 +141,10 @@ impl Job {
         }
     }
 
-    async fn run(&self, snapshots: &Snapshots) -> Partition {
+    async fn run(&self, snapshots: &Snapshots, find_spares: &FindSpares) -> Partition {
         let mut pauses = PAUSES.build();
         loop {
-            match self.attempt(snapshots).await {
+            match self.attempt(snapshots, find_spares).await {
                 Ok(partition) => return partition,
                 Err(error) => *self.failure.lock() = Some(error),
             }
@@ -153,17 +154,40 @@ impl Job {
         }
     }
 
+    /// If no manifest can be restored from its own folder, files are taken from wherever they are valid.
+    async fn attempt(&self, snapshots: &Snapshots, find_spares: &FindSpares) -> Result<Partition> {
+        let _turn = snapshots.turns.ask(self.wanted.partition).await;
+        let damage = match self.try_manifests(snapshots, None).await {
+            Err(error) if error.kind == ErrorKind::Corrupt => error,
+            outcome => return outcome,
+        };
+        let places = find_spares().await;
+        if places.is_empty() {
+            return Err(damage);
+        }
+        let spares = Arc::new(Spares::new(places));
+        loop {
+            let rejections = spares.rejections();
+            match self.try_manifests(snapshots, Some(&spares)).await {
+                Err(error) if error.kind == ErrorKind::Corrupt => {}
+                outcome => return outcome,
+            }
+            if spares.rejections() == rejections {
+                return Err(damage);
+            }
+        }
+    }
+
     /// From the newest manifest, and while they turn out to be damaged from the fallbacks.
-    async fn attempt(&self, snapshots: &Snapshots) -> Result<Partition> {
-        let Wanted { partition, place, snapshot, .. } = &self.wanted;
-        let _turn = snapshots.turns.ask(*partition).await;
+    async fn try_manifests(&self, snapshots: &Snapshots, spares: Option<&Arc<Spares>>) -> Result<Partition> {
+        let Wanted { place, snapshot, .. } = &self.wanted;
         let mut damage = None;
         for start in std::iter::once(snapshot).chain(&snapshot.fallbacks) {
             let object = StoredObject::from(
                 start.manifest.as_ref().ok_or_else(|| Error::internal("a snapshot without a manifest"))?,
             );
             let (manifest, on_failure, begun) = (&object.key, &snapshot.on_failure, Instant::now());
-            let error = match self.install(snapshots, start, &object).await {
+            let error = match Box::pin(self.install(snapshots, start, &object, spares)).await {
                 Ok(restored) => {
                     let (rows, ms) = (restored.summary().rows, begun.elapsed().as_millis());
                     info!(
@@ -174,7 +198,8 @@ impl Job {
                         ms,
                         "restored a partition from a snapshot"
                     );
-                    metrics::counter!(metric::RESTORES, "outcome" => if damage.is_none() { "newest" } else { "fallback" }).increment(1);
+                    let outcome = if damage.is_none() && spares.is_none() { "newest" } else { "fallback" };
+                    metrics::counter!(metric::RESTORES, "outcome" => outcome).increment(1);
                     return Ok(restored);
                 }
                 Err(error) => error,
@@ -195,14 +220,17 @@ impl Job {
         snapshots: &Snapshots,
         start: &proto::PartitionSnapshot,
         object: &StoredObject,
+        spares: Option<&Arc<Spares>>,
     ) -> Result<Partition> {
         let Wanted { partition, snapshot, dir, aside, options, cold_tier, .. } = &self.wanted;
-        let failed = |e| from_store("restoring a partition", e);
         // After any corrupt manifest or file, only a whole download shows that a start can be used.
-        let is_doubted = self.failure.lock().as_ref().is_some_and(|error| error.kind == ErrorKind::Corrupt);
+        let is_doubted =
+            spares.is_some() || self.failure.lock().as_ref().is_some_and(|error| error.kind == ErrorKind::Corrupt);
         let cache = Some(&snapshots.disk_cache)
             .filter(|_| self.wanted.opens_early && std::ptr::eq(start, snapshot) && !is_doubted);
-        let source = snapshots.files_through(&start.location, &start.folder, cache)?;
+        let source = snapshots.files_with_spares(&start.location, &start.folder, cache, spares)?;
+        let own = Arc::clone(&source);
+        let failed = |e| own.failed("restoring a partition", e);
         let manifest = PartitionManifest::decode(&source.read_manifest(object).await?).map_err(failed)?;
         if (manifest.partition_id, manifest.version) != (partition.0, start.version) {
             return Err(Error::corrupt(format!(
@@ -220,7 +248,7 @@ impl Job {
             None => Partition::install(dir, &manifest, source, options.clone(), &install).await,
         };
         let installed = installed.map_err(failed)?;
-        let journal = snapshots.files_through(&snapshot.location, &snapshot.folder, cache)?;
+        let journal = snapshots.files_with_spares(&snapshot.location, &snapshot.folder, cache, spares)?;
         let replayed = replay(&installed, &start.journal, &journal, &snapshots.install_options()).await;
         let rows = installed.summary().rows;
         let error = match (replayed, start.rows.filter(|committed| *committed != rows)) {

@@ -11,7 +11,7 @@ use cayenne::{FileSource, ManifestFile, ManifestRun, transfer::RemoteSource};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use super::stores::read_range;
+use super::{spares::Spares, stores::read_range};
 use crate::{fetch::Throttle, metric, storage::from_storage};
 
 /// The data files of a table's snapshots.
@@ -24,12 +24,16 @@ pub(super) struct StoredFiles {
     pub(super) packed: Mutex<pack::Addresses>,
     pub(super) throttle: Arc<Throttle>,
     pub(super) remote: Option<RemoteSource>,
+    pub(super) spares: Option<Arc<Spares>>,
 }
 
 #[async_trait]
 impl FileSource for StoredFiles {
     async fn read(&self, file: &ManifestFile, range: Range<u64>) -> io::Result<Bytes> {
-        self.read_object(file.id, range).await
+        match &self.spares {
+            Some(spares) => spares.read(file, range.clone(), self.read_object(file.id, range)).await,
+            None => self.read_object(file.id, range).await,
+        }
     }
 
     async fn read_run(&self, run: &ManifestRun, range: Range<u64>) -> io::Result<Bytes> {
@@ -48,6 +52,14 @@ impl StoredFiles {
         let addresses = pack::addresses(&manifest.key, &json)?;
         self.packed.lock().extend(addresses);
         Ok(json)
+    }
+
+    /// As [`from_store`]. A file with the wrong hash is read from another place the next time.
+    pub(super) fn failed(&self, doing: &str, error: cayenne::Error) -> Error {
+        if let (Some(spares), cayenne::Error::CopyDamaged { file, .. }) = (&self.spares, &error) {
+            spares.reject(file);
+        }
+        from_store(doing, error)
     }
 
     async fn read_object(&self, id: Uuid, range: Range<u64>) -> io::Result<Bytes> {

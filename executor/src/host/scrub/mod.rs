@@ -31,6 +31,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tracing::warn;
 
+pub(super) use self::sources::find_spares;
 use self::{background::Background, record::Record};
 use super::{Duty, PartitionHost, slot::Slot};
 use crate::{fetch::Throttle, metric::number};

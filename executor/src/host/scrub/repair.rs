@@ -29,7 +29,7 @@ use crate::{
 
 /// A partition that is not served and has a replica, or all its commits in the object store, is being replaced already.
 /// Its files are repaired only if that has not happened after this many milliseconds, as when every replica has a corrupt
-/// file.
+/// local file.
 const REPLACEMENT_MS: u64 = 20_000;
 const LONGEST_SLEEP: Duration = Duration::from_secs(600);
 
@@ -132,10 +132,15 @@ impl Scrubber {
             Store::Damaged(_) => closed_repairs(&slot).await.unwrap_or_default().iter().map(Repair::file).collect(),
             Store::Missing | Store::Unsupported(_) => return false,
         };
-        let is_protected = restores(&slot) || slot.assignment().is_some_and(|assignment| assignment.replicated);
+        let is_replaced = if slot.assignment().is_some_and(|assignment| assignment.replicated) {
+            // Replicas share the object of a remote file, so there may be none to replace this one.
+            !slot.partition().is_ok_and(|partition| partition.has_corrupt_remote_file())
+        } else {
+            restores(&slot)
+        };
         for file in files {
             let problem = format!("{}: data file {} is missing or corrupt", slot.place(), file.simple());
-            self.add(finding(&slot, file, FindingKind::Data, &problem), if is_protected { REPLACEMENT_MS } else { 0 });
+            self.add(finding(&slot, file, FindingKind::Data, &problem), if is_replaced { REPLACEMENT_MS } else { 0 });
         }
         self.save().await;
         true

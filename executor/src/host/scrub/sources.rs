@@ -11,10 +11,12 @@ use ancho_common::{
 use ancho_macros::async_trait;
 use bytes::Bytes;
 use cayenne::{FileSource, ManifestFile, Partition};
+use futures::FutureExt;
 
 use crate::{
     fetch::{MAX_RANGE, Throttle},
     host::{PartitionHost, slot::Store},
+    snapshots::{FindSpares, Spare},
 };
 
 const SCHEDULER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -62,6 +64,20 @@ pub(super) fn open(host: &PartitionHost, partition: PartitionId, known: &PackedS
         files: host.snapshots.repair_source(location, folder, std::mem::take(&mut manifests)),
     });
     replicas.chain(stores).collect()
+}
+
+/// The same places for a restore. It finds none while no scheduler answers.
+pub(in crate::host) fn find_spares(host: &Arc<PartitionHost>, partition: PartitionId) -> FindSpares {
+    let host = Arc::downgrade(host);
+    Box::new(move || spares(host.upgrade(), partition).boxed())
+}
+
+async fn spares(host: Option<Arc<PartitionHost>>, partition: PartitionId) -> Vec<Spare> {
+    let Some(host) = host else { return Vec::new() };
+    let Ok(known) = ask(&host, partition).await else { return Vec::new() };
+    let spare =
+        |source: Source| Some(Spare { is_store: source.origin == Origin::ObjectStore, files: source.files.ok()? });
+    open(&host, partition, &known).into_iter().filter_map(spare).collect()
 }
 
 /// The files of a partition on another executor.

@@ -251,6 +251,47 @@ mod full {
     }
 
     #[test]
+    fn a_snapshot_that_is_older_than_the_journal_repairs_an_evicted_file() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let store = tempfile::tempdir()?;
+            let builder = ProcessBuilder::default().executors(2).executor_flags("--disk-cache 1MiB --segment-cache 0");
+            let (cluster, client) = start(builder, &in_folder(store.path())).await?;
+            let cases = [
+                ("removed_1", 1, Damage::Removed),
+                ("removed_2", 2, Damage::Removed),
+                ("flipped_1", 1, Damage::Flipped),
+                ("cut_2", 2, Damage::Cut),
+            ];
+            for (table, replicas, _) in &cases {
+                let location = in_folder(&store.path().join(table));
+                let options = format!("replicas = {replicas}, durability = 'local', snapshots_location = '{location}'");
+                load(&client, table, 1, &format!(" WITH ({options})")).await?;
+                client.update(&format!("CREATE SNAPSHOT OF {table}")).await?;
+                // The journal begins after this write, so a restore cannot start from the snapshot.
+                client.update(&format!("DELETE FROM {table} WHERE k = 1")).await?;
+                client.update(&format!("ALTER TABLE {table} SET (durability = 'object_store')")).await?;
+            }
+            wait_for_files(&cluster, 0, 0).await?;
+            wait_for_files(&cluster, 1, 0).await?;
+            for (table, _, how) in cases {
+                let journals = store.path().join(table).join("v1/journals");
+                let object = journals.join(large_files(&journals)?.pop().context("an object")?.0);
+                let valid = fs::read(&object)?;
+                damage(&journals, ".vortex", how)?;
+                let rows = number(&client, &format!("SELECT count(*) FROM {table} WHERE md5(s) <> ''")).await?;
+                ensure!(rows == ROWS - 1, "{table}: {rows} rows");
+                let is_mended = || async { Ok(fs::read(&object).is_ok_and(|bytes| bytes == valid).then_some(())) };
+                wait_until(&format!("the object of {table} to be uploaded again"), PATIENCE, is_mended).await?;
+            }
+            for executor in ["executor-1", "executor-2"] {
+                ensure!(!cluster.log(executor)?.contains("is lost"), "{executor}");
+            }
+            cluster.stop().await
+        });
+    }
+
+    #[test]
     fn an_outage_fails_only_what_is_not_on_disk() {
         run(async {
             let _turn = turns::shared().await?;
