@@ -8,10 +8,9 @@ use uuid::Uuid;
 use crate::{
     clock::Time,
     disk::{ExecutorDisk, Version},
-    files::FileEvent,
     message::{Answer, Call, Message, Node},
     oracle::Oracle,
-    store::Store,
+    store::{FileEvent, Store},
 };
 
 /// Something that a process wants to be reminded of.

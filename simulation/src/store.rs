@@ -3,15 +3,44 @@
 use std::collections::BTreeMap;
 
 use ancho_common::{
-    ids::TableId,
+    ids::{PartitionId, TableId, WriteId},
     snapshot::{Head, SnapshotLocation},
 };
 use ancho_proto::v1;
 
-use crate::{clock::Time, disk::Version, files::FileEvent};
+use crate::{clock::Time, disk::Version};
 
 /// Where it is, for the options of tables.
 pub const URL: &str = "s3://simulated/state";
+
+/// What a step of an executor has done to data files.
+#[derive(Debug)]
+pub(crate) enum FileEvent {
+    Started,
+    Created(PartitionId),
+    /// A staged write was uploaded, with the checkpoint of this key.
+    Journaled {
+        partition: PartitionId,
+        write: WriteId,
+        checkpoint: String,
+    },
+    Exported {
+        partition: PartitionId,
+        call: u64,
+    },
+    /// The answer to that call has become a copy.
+    Copied {
+        partition: PartitionId,
+        call: u64,
+    },
+    /// The copy has become the partition.
+    Adopted(PartitionId),
+    Restored {
+        partition: PartitionId,
+        manifest: String,
+    },
+    Read(PartitionId),
+}
 
 /// See the module's description.
 #[derive(Debug, Default)]

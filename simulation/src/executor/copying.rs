@@ -13,9 +13,9 @@ use super::Executor;
 use crate::{
     context::{Context, Timer},
     disk::{PartitionDisk, Version},
-    files::FileEvent,
     message::{Answer, Call, Node, Read},
     settings::EXECUTOR_LIMIT,
+    store::FileEvent,
 };
 
 /// The pause after a copy that failed.

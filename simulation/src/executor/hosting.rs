@@ -18,10 +18,9 @@ use crate::{
     context::{Context, Timer},
     disk::{PartitionDisk, Version},
     fence::Fence,
-    files::FileEvent,
     message::{Answer, Node, Read, Stage},
     settings::UNASSIGNED_GRACE,
-    store,
+    store::{self, FileEvent},
 };
 
 pub(super) type Checked<T> = Result<T, Answer>;

@@ -26,8 +26,8 @@ use self::{copying::Copying, session::Connection};
 use crate::{
     clock::Clock,
     context::{Context, Timer},
-    files::FileEvent,
     message::{Call, Down, Message, Node, Stage},
+    store::FileEvent,
 };
 
 /// Time between two looks at partitions that nobody assigns.

@@ -45,6 +45,7 @@ use crate::{
     fence::Fence,
     message::Node,
     oracle::Oracle,
+    store::FileEvent,
 };
 
 const TICK: Duration = Duration::from_millis(50);
@@ -53,35 +54,6 @@ const QUIET_FROM: Time = Duration::from_secs(90);
 
 /// A data file, and so its object in the partition's journal.
 type File = (PartitionId, Uuid);
-
-/// What a step of an executor has done to data files.
-#[derive(Debug)]
-pub(crate) enum FileEvent {
-    Started,
-    Created(PartitionId),
-    /// A staged write was uploaded, with the checkpoint of this key.
-    Journaled {
-        partition: PartitionId,
-        write: WriteId,
-        checkpoint: String,
-    },
-    Exported {
-        partition: PartitionId,
-        call: u64,
-    },
-    /// The answer to that call has become a copy.
-    Copied {
-        partition: PartitionId,
-        call: u64,
-    },
-    /// The copy has become the partition.
-    Adopted(PartitionId),
-    Restored {
-        partition: PartitionId,
-        manifest: String,
-    },
-    Read(PartitionId),
-}
 
 /// An executor's disk and process.
 #[derive(Clone, Copy)]
