@@ -230,7 +230,9 @@ mod full {
             let store = tempfile::tempdir()?;
             let (mut cluster, client) = start(ProcessBuilder::default().executors(2), &in_folder(store.path())).await?;
             let rows = load(&client, "t", 1, " WITH (replicas = 2)").await?;
-            let object = store.path().join(&large_files(store.path())?[0].0);
+            // With replicas, the upload follows the commit.
+            let uploaded = || async { Ok(large_files(store.path())?.pop()) };
+            let object = store.path().join(wait_until("the upload", PATIENCE, uploaded).await?.0);
             let valid = fs::read(&object)?;
             let mut corrupt = valid.clone();
             corrupt[valid.len() / 2] ^= 1;
