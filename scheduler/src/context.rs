@@ -595,6 +595,9 @@ impl StatementContext {
                 && let Ok(attempt) = &attempt
             {
                 PastTables::prefer(attempt.session());
+                if retry.requires_store() {
+                    PastTables::require(attempt.session());
+                }
                 if self.within.is_some() {
                     PastTables::prefer_for_moved(attempt.session(), self.node.state());
                 }

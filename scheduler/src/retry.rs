@@ -32,6 +32,11 @@ impl Retry {
     pub(crate) fn prefers_store(self) -> bool {
         self.stale_routes > 1
     }
+
+    /// Whether owners have refused for longer than a move explains, so that a version which the store lacks is gone.
+    pub(crate) fn requires_store(self) -> bool {
+        self.stale_routes > 12
+    }
 }
 
 /// Runs `attempt` on the newest state, again and again while it fails for a reason that passes: an owner that is down,

@@ -54,6 +54,7 @@ pub struct PastTables {
     opener: Box<dyn PastOpener>,
     state: Arc<ClusterState>,
     preferred: AtomicBool,
+    required: AtomicBool,
     /// The newest state, if `state` is a transaction's snapshot that owners have refused to read.
     newest: OnceLock<Arc<ClusterState>>,
     wanted: Mutex<Option<Lookup>>,
@@ -68,6 +69,7 @@ impl PastTables {
             opener,
             state,
             preferred: AtomicBool::new(false),
+            required: AtomicBool::new(false),
             newest: OnceLock::new(),
             wanted: Mutex::default(),
             found: Mutex::default(),
@@ -79,6 +81,18 @@ impl PastTables {
         if let Some(tables) = session.config().get_extension::<Self>() {
             tables.preferred.store(true, Ordering::Relaxed);
         }
+    }
+
+    /// Has a session fail for a former version that the store lacks, instead of asking the executors again.
+    #[doc(hidden)]
+    pub fn require(session: &SessionState) {
+        if let Some(tables) = session.config().get_extension::<Self>() {
+            tables.required.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn is_required(session: &dyn Session) -> bool {
+        session.config().get_extension::<Self>().is_some_and(|tables| tables.required.load(Ordering::Relaxed))
     }
 
     /// Has a transaction's statement read from the store the tables whose partitions have moved since its snapshot.

@@ -271,7 +271,8 @@ fn at_point(session: &dyn Session, topology: &Topology, table: &Arc<Table>, poin
                 return Ok(held);
             }
             let same = Lookup::History(table.id, Point::Version(held.version));
-            return Ok(PastTables::get(session, same).unwrap_or(held));
+            let stored = PastTables::get(session, same);
+            return if PastTables::is_required(session) { stored } else { Ok(stored.unwrap_or(held)) };
         }
         // An asynchronous journal skips versions, which an owner that got its partitions back may still have.
         if !PastTables::is_preferred(session)
