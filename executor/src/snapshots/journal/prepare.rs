@@ -6,7 +6,9 @@ use ancho_common::{
     snapshot::{StoredObject, pack::Addresses},
 };
 use bytes::Bytes;
-use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, PartitionManifest, PinnedVersion, StagedManifest, StoreFolder};
+use cayenne::{
+    FileSource, LARGEST_TAIL_FILE, ManifestFile, PartitionManifest, PinnedVersion, StagedManifest, StoreFolder,
+};
 use futures::future::try_join;
 use uuid::Uuid;
 
