@@ -1,7 +1,7 @@
 //! What 10 TB on 100 executors cost the control plane. `docs/performance/large-clusters.md` has the printed figures.
 use std::collections::BTreeMap;
 
-use ancho_core::ids::{ExecutorId, PartitionId};
+use ancho_core::ids::ExecutorId;
 use ancho_proto::v1;
 use tokio::time::Instant;
 
@@ -17,7 +17,7 @@ use crate::{
             warehouse::{self, EXECUTORS},
         },
     },
-    state::{ClusterState, Command, KEEP_COMMITS, Move, MoveAction, MovePhase, violations},
+    state::{ClusterState, Command, KEEP_COMMITS, Move, MoveAction, MovePhase, Partition, violations},
 };
 
 /// The partitions of the smallest tables that are spread. Those of one group lie and move together.
@@ -83,7 +83,7 @@ fn joins_and_drains_move_whole_groups_and_no_more_than_they_must() {
     for newcomer in (EXECUTORS..EXECUTORS + NEWCOMERS).map(|number| ExecutorId(hello(number).executor_id)) {
         let received: Vec<&Transfer> = joined.copied.iter().filter(|copy| copy.known.to == newcomer).collect();
         assert_eq!(received.len(), share);
-        assert!(received.is_sorted_by_key(|copy| copy.partition), "table by table");
+        assert!(received.chunk_by(|a, b| a.group == b.group).all(|run| run.len() == OF_A_GROUP), "group by group");
         assert!(received.chunk_by(|a, b| a.round == b.round).all(|round| round.len() <= options.copies_per_target));
     }
     assert!(joined.last_round(|_| true) <= share / options.copies_per_target + 1);
@@ -104,11 +104,14 @@ fn joins_and_drains_move_whole_groups_and_no_more_than_they_must() {
     assert_eq!(both.state.owned_by(&leaver).count(), 0);
 }
 
+fn group_of(partition: &Partition) -> Option<usize> {
+    Some(partition.key.0.first()?.as_ref()?.parse::<usize>().unwrap() % GROUPS)
+}
+
 fn assert_groups_are_together(state: &ClusterState) {
     let mut owners = BTreeMap::new();
     for partition in state.tables.values().flat_map(|table| table.partitions.values()) {
-        let Some(Some(bucket)) = partition.key.0.first() else { continue };
-        let group = bucket.parse::<usize>().unwrap() % GROUPS;
+        let Some(group) = group_of(partition) else { continue };
         assert_eq!(*owners.entry(group).or_insert(&partition.owners), &partition.owners, "group {group}");
     }
     assert_eq!(owners.len(), GROUPS);
@@ -117,7 +120,7 @@ fn assert_groups_are_together(state: &ClusterState) {
 /// The copy of a partition of a large table.
 struct Transfer {
     round: usize,
-    partition: PartitionId,
+    group: Option<usize>,
     bytes: u64,
     known: Move,
 }
@@ -157,10 +160,10 @@ impl Moves {
             if self.state.moves.is_empty() {
                 break;
             }
-            self.step(round);
+            self.step(Some(round));
             self.now += MovingOptions::default().leave_grace;
             self.report();
-            self.step(round);
+            self.step(None);
             self.report();
         }
         let bytes: u64 = self.copied.iter().map(|copy| copy.bytes).sum();
@@ -170,13 +173,15 @@ impl Moves {
         assert_groups_are_together(&self.state);
     }
 
-    fn step(&mut self, round: usize) {
-        let steps = self.watch.steps(&self.state, &self.copies, self.now);
+    /// Copies begin only with a round.
+    fn step(&mut self, round: Option<usize>) {
+        let mut steps = self.watch.steps(&self.state, &self.copies, self.now);
+        steps.retain(|step| round.is_some() || step.action != MoveAction::Copy);
         for step in steps.iter().filter(|step| step.action == MoveAction::Copy) {
             let (table, partition) = self.state.find_partition(step.partition).unwrap();
-            if table.partitions.len() > 1 {
+            if let Some(round) = round.filter(|_| table.partitions.len() > 1) {
                 let known = self.state.moves[&partition.id].clone();
-                self.copied.push(Transfer { round, partition: partition.id, bytes: partition.bytes, known });
+                self.copied.push(Transfer { round, group: group_of(partition), bytes: partition.bytes, known });
             }
         }
         self.apply(Command::AdvanceMoves { steps });
