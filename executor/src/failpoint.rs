@@ -61,7 +61,7 @@ pub(crate) fn from_environment(data_dir: &Path) -> Result<Option<Arc<dyn Failpoi
 fn parse(text: &str, data_dir: &Path) -> Option<Failpoint> {
     let mut words = text.split(':');
     let step = words.next()?;
-    let step = Step::ALL.into_iter().find(|known| format!("{known:?}") == step)?;
+    let step = Step::ALL.into_iter().chain(Step::OF_COLD_TIER).find(|known| format!("{known:?}") == step)?;
     let left = AtomicUsize::new(words.next()?.parse().ok()?);
     let action = match words.next()? {
         "kill" => Action::Kill,
