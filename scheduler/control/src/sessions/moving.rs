@@ -142,9 +142,7 @@ impl MoveWatch {
         let ahead = ahead_of_their_units(state, copies, &units);
         let mut lanes = Lanes::of(state, &self.options, &ahead);
         let mut steps = Vec::new();
-        let mut moves: Vec<_> = state.moves.iter().collect();
-        moves.sort_by_cached_key(|(id, known)| (!is_urgent(state, **id, known), *units.get(id).unwrap_or(id)));
-        for (id, known) in moves {
+        for (id, known) in in_turn(state, &self.options, &units) {
             let action = self.action(state, (*id, known), copies, &mut lanes, now);
             let waits = |action: &MoveAction| ahead.contains(id) && *action != MoveAction::Abandon;
             if let Some(action) = action.filter(|action| !waits(action)) {
@@ -254,6 +252,26 @@ fn ahead_of_their_units(
     whole.into_iter().filter(|(_, unit)| incomplete.contains(unit)).map(|(id, _)| *id).collect()
 }
 
+/// All moves in the order of their turns: the urgent ones, then the others, each unit by unit. A target that needs as long
+/// as its source goes ahead, or it would be left for last with the source's other lanes idle.
+fn in_turn<'a>(
+    state: &'a ClusterState,
+    options: &MovingOptions,
+    units: &BTreeMap<PartitionId, PartitionId>,
+) -> Vec<(&'a PartitionId, &'a Move)> {
+    let rank = |id: PartitionId, known: &Move| usize::from(!is_urgent(state, id, known));
+    let mut waiting = [Lanes::new(options), Lanes::new(options)];
+    for (id, known) in state.moves.iter().filter(|(_, known)| known.phase == MovePhase::Waiting) {
+        waiting[rank(*id, known)].count(known, weight(state, *id));
+    }
+    let mut moves: Vec<_> = state.moves.iter().collect();
+    moves.sort_by_cached_key(|&(id, known)| {
+        let rank = rank(*id, known);
+        (rank, !waiting[rank].is_bound_by_target(known), *units.get(id).unwrap_or(id))
+    });
+    moves
+}
+
 /// Whether a missing replica, a drain or a stop waits for a move. It gets its turn before those that only even out.
 fn is_urgent(state: &ClusterState, id: PartitionId, known: &Move) -> bool {
     let drains = |owner: &ExecutorId| state.executors.get(owner).is_some_and(|e| e.draining);
@@ -274,10 +292,14 @@ struct Lanes {
 }
 
 impl Lanes {
-    fn of(state: &ClusterState, options: &MovingOptions, ahead: &BTreeSet<PartitionId>) -> Self {
+    fn new(options: &MovingOptions) -> Self {
         let limit = |copies: usize| copies.max(1).saturating_mul(SMALL_PER_COPY);
         let limits = (limit(options.copies_per_target), limit(options.copies_per_source));
-        let mut lanes = Self { limits, into: BTreeMap::new(), out_of: BTreeMap::new() };
+        Self { limits, into: BTreeMap::new(), out_of: BTreeMap::new() }
+    }
+
+    fn of(state: &ClusterState, options: &MovingOptions, ahead: &BTreeSet<PartitionId>) -> Self {
+        let mut lanes = Self::new(options);
         for (id, known) in &state.moves {
             if matches!(known.phase, MovePhase::Copying | MovePhase::Closing) && !ahead.contains(id) {
                 lanes.count(known, weight(state, *id));
@@ -291,9 +313,21 @@ impl Lanes {
         *self.out_of.entry(known.from.clone()).or_default() += weight;
     }
 
-    fn enter(&mut self, state: &ClusterState, id: PartitionId, known: &Move) -> bool {
+    /// What is counted for the target of a move, and for its source.
+    fn counted(&self, known: &Move) -> (usize, usize) {
         let into = self.into.get(&known.to).copied().unwrap_or_default();
         let out_of = self.out_of.get(&known.from).copied().unwrap_or_default();
+        (into, out_of)
+    }
+
+    /// Whether the target of a move needs at least as many turns for its copies as the source does.
+    fn is_bound_by_target(&self, known: &Move) -> bool {
+        let (into, out_of) = self.counted(known);
+        into.div_ceil(self.limits.0) >= out_of.div_ceil(self.limits.1)
+    }
+
+    fn enter(&mut self, state: &ClusterState, id: PartitionId, known: &Move) -> bool {
+        let (into, out_of) = self.counted(known);
         let free = into < self.limits.0 && out_of < self.limits.1;
         if free {
             self.count(known, weight(state, id));
@@ -517,6 +551,25 @@ mod tests {
         assert_eq!(steps(&[]), [(t[1], MoveAction::Copy)]);
         assert_eq!(steps(&[(t[1], Some(1))]), [(u[1], MoveAction::Copy)]);
         assert_eq!(steps(&[(t[1], Some(1)), (u[1], None)]), [(t[1], switch())], "a failing copy holds up no other");
+    }
+
+    #[test]
+    fn a_target_that_needs_as_long_as_its_source_goes_ahead() {
+        let mut cluster = crate::state::testing::Cluster::with_executors(&["a", "b", "c", "d"]);
+        let table = cluster.create(new_table("t", 4, &["a"]));
+        let parts = [0, 1, 2, 3].map(|number| cluster.part(table, number, 1));
+        let ids = parts.each_ref().map(|part| part.partition);
+        cluster.ok(crate::state::testing::write(table, WriteId::new(), parts.into()));
+        let new_move = |(partition, to): (PartitionId, &str)| NewMove {
+            relieves: Relieves::Primary,
+            partition,
+            epoch: 1,
+            to: id(to),
+        };
+        cluster.ok(Command::StartMoves { moves: ids.into_iter().zip(["b", "c", "d", "d"]).map(new_move).collect() });
+        let options = MovingOptions { copies_per_target: 1, copies_per_source: 2, ..MovingOptions::default() };
+        let steps = MoveWatch::new(options).steps(&cluster.0, &Copies::default(), Instant::now());
+        assert_eq!(steps, [ids[2], ids[0]].map(|partition| MoveStep { partition, epoch: 1, action: MoveAction::Copy }));
     }
 
     #[test]
