@@ -21,8 +21,9 @@ use crate::{
     snapshot::{history::Segment, metrics},
 };
 
-/// Folders that are swept at a time. Each holds a page of its listing, about 1 MB.
-const AT_ONCE: usize = 8;
+/// Folders that are swept at a time. Each adds about 2 MB of resident memory: a page of its listing, a batch of
+/// deletes, and the buffers of their requests.
+const AT_ONCE: usize = 3;
 /// The objects in a page of a listing.
 const PAGE: usize = 1000;
 /// An unchanged journal is swept this often, for the uploads of writes that failed.
