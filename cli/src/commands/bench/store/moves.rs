@@ -27,8 +27,6 @@ use crate::{
     local,
 };
 
-/// A table of up to a million rows may keep one partition.
-const MIN_GROWTH_ROWS: i64 = 1_100_000;
 const SMALL_TABLES: usize = 8;
 const SMALL_ROWS: i64 = 1000;
 /// How long queries run before and after a change.
@@ -37,7 +35,7 @@ const CALM: Duration = Duration::from_secs(2);
 const QUERY_LIMIT: Duration = Duration::from_secs(5);
 
 pub(super) async fn growth(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
-    let rows = setup.args.rows.max(MIN_GROWTH_ROWS);
+    let rows = setup.args.rows;
     let measure = async |cluster: &mut Running| {
         // The layout follows from the size of an import, whereas that of an `INSERT` is not known.
         let files = tempfile::tempdir_in(setup.dir)?;
