@@ -152,6 +152,10 @@ pub(crate) fn is_large(file: &DataFile) -> bool {
     file.summary.bytes > LARGEST_TAIL_FILE && !file.in_tail && file.cold().is_none()
 }
 
+fn with_folder(file: &DataFile) -> Option<(Uuid, StoreFolder)> {
+    Some((file.id, file.remote()?.folder.lock().clone()))
+}
+
 impl Partition {
     /// Gives the partition the way to its remote files. It is not stored: without it, reading one is a retryable error.
     #[doc(hidden)]
@@ -186,14 +190,22 @@ impl Partition {
         files.iter().filter(|entry| entry.file.remote().is_some()).map(|entry| entry.file.summary.bytes).sum()
     }
 
-    /// The remote files of all versions and staged writes, and those that are being evicted. Their objects must not be deleted.
+    /// The current version's remote files, with the folders that have their objects.
     #[doc(hidden)]
     pub fn remote_files(&self) -> Vec<(Uuid, StoreFolder)> {
+        let files = Arc::clone(&self.inner.state.lock().current().files);
+        files.iter().filter_map(|entry| with_folder(&entry.file)).collect()
+    }
+
+    /// The files whose objects must not be deleted: the remote ones of all versions and staged writes, and those that are
+    /// being evicted. One of the latter may have no object.
+    #[doc(hidden)]
+    pub fn held_objects(&self) -> Vec<(Uuid, StoreFolder)> {
         // First, since an eviction may end in between.
         let mut found: Vec<(Uuid, StoreFolder)> =
             self.inner.evicting.lock().iter().filter_map(Weak::upgrade).map(Arc::unwrap_or_clone).collect();
         let files = self.inner.state.lock().all_files();
-        found.extend(files.iter().filter_map(|file| Some((file.id, file.remote()?.folder.lock().clone()))));
+        found.extend(files.iter().filter_map(|file| with_folder(file)));
         found
     }
 

@@ -16,7 +16,7 @@ use crate::partition::disk_cache::DiskCache;
 /// Files whose metadata is asked for at a time.
 const LOOKUPS: usize = 32;
 
-/// Where a copy may leave files. The folder must keep them for as long as the copy [has them](crate::Partition::remote_files).
+/// Where a copy may leave files. The folder must keep them for as long as the copy [has them](crate::Partition::held_objects).
 #[derive(Debug, Clone)]
 pub struct RemoteSource {
     /// Becomes that of the copy.

@@ -270,10 +270,12 @@ async fn an_eviction_holds_its_object_although_the_file_is_superseded() {
     store.hangs.store(true, SeqCst);
     let mut eviction = Box::pin(partition.evict(file, &folder));
     assert!(futures::FutureExt::now_or_never(eviction.as_mut()).is_none());
-    put(&partition, WriteMode::Overwrite, &[wide(0, 1)]).await;
-    assert_eq!((partition.evictable_files(), partition.remote_files()), (vec![], vec![(file, folder.clone())]));
-    drop(eviction);
+    // A journal skips the upload of a remote file, and nothing has shown yet that this one has an object.
     assert!(partition.remote_files().is_empty());
+    put(&partition, WriteMode::Overwrite, &[wide(0, 1)]).await;
+    assert_eq!((partition.evictable_files(), partition.held_objects()), (vec![], vec![(file, folder.clone())]));
+    drop(eviction);
+    assert!(partition.held_objects().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -176,7 +176,7 @@ async fn is_better_than_copy(own: &Partition, copy: &Path, assignment: &Assignme
         return false;
     }
     // Nobody has kept its objects in the store from being deleted.
-    if !own.remote_files().is_empty() || cayenne::has_cold_files(own.dir()) {
+    if !own.held_objects().is_empty() || cayenne::has_cold_files(own.dir()) {
         return false;
     }
     let Ok(pin) = own.pin(None) else { return false };

@@ -102,7 +102,7 @@ impl PartitionHost {
         }
         let assigned = self.slot(id).filter(|slot| slot.assignment().is_some());
         let Some(partition) = assigned.and_then(|slot| slot.partition().ok()) else { return Ok(()) };
-        if partition.remote_files().into_iter().any(|(file, _)| is_purged(file)) {
+        if partition.held_objects().into_iter().any(|(file, _)| is_purged(file)) {
             let collected = partition.collect_garbage(self.early_expiry()).await;
             collected.map_err(|error| from_storage("removing purged versions", error))?;
         }

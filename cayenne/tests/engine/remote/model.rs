@@ -36,7 +36,7 @@ struct World {
 impl World {
     /// What is to be kept, as the executors answer now.
     fn held(&self) -> BTreeSet<Uuid> {
-        let remote = |partition: &Partition| partition.remote_files().into_iter().map(|(file, _)| file);
+        let remote = |partition: &Partition| partition.held_objects().into_iter().map(|(file, _)| file);
         let holds = [
             (Hold::Owner, remote(&self.owner).collect()),
             (Hold::FormerOwner, self.former.iter().flat_map(remote).collect()),

@@ -58,7 +58,7 @@ impl PartitionHost {
             let is_evicting = slot.epoch().is_some() && asked.contains(&journal);
             let evictable = if is_evicting { partition.evictable_files() } else { Vec::new() };
             keys.extend(evictable.into_iter().map(|file| format!("{}/{file}", names::files(&journal))));
-            let remote = partition.remote_files().into_iter().filter(|(_, at)| asked.contains(&at.folder));
+            let remote = partition.held_objects().into_iter().filter(|(_, at)| asked.contains(&at.folder));
             keys.extend(remote.map(|(file, at)| format!("{}/{file}", names::files(&at.folder))));
         }
         let cached = self.cached_files_in_stores().into_iter().filter(|(_, at)| asked.contains(&at.folder));

@@ -142,10 +142,10 @@ impl PartitionHost {
             if let Some(journal) = journal {
                 files.extend(partition.evictable_files().into_iter().map(|file| (file, journal.clone())));
             }
-            files.extend(partition.remote_files());
+            files.extend(partition.held_objects());
         }
         if let Some(member) = self.member.get() {
-            files.extend(member.released.lock().iter().flat_map(|cached| cached.partition().remote_files()));
+            files.extend(member.released.lock().iter().flat_map(|cached| cached.partition().held_objects()));
         }
         files
     }

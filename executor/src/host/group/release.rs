@@ -97,7 +97,7 @@ impl Member {
     /// Releases a partition if it has a purged file. Its newest version here may have been superseded long ago.
     pub(in crate::host) fn release_purged(&self, partition: PartitionId, is_purged: &dyn Fn(Uuid) -> bool) {
         let has_any = |cached: &CachedPartition| {
-            let remote = cached.partition().remote_files().into_iter().map(|(file, _)| file);
+            let remote = cached.partition().held_objects().into_iter().map(|(file, _)| file);
             remote.chain(cached.partition().evictable_files()).any(is_purged)
         };
         self.release(|id, state| id == partition && state.cached.as_deref().is_some_and(has_any));

@@ -140,14 +140,7 @@ impl Uploader {
     /// The current files that are remote, and whose objects are in this journal.
     fn remote_in_journal(&self) -> BTreeSet<Uuid> {
         let is_here = |at: &StoreFolder| at.location == self.location && at.folder == self.folder;
-        let held = self.partition.remote_files().into_iter().filter(|(_, at)| is_here(at));
-        let held: BTreeSet<Uuid> = held.map(|(id, _)| id).collect();
-        if held.is_empty() {
-            return held;
-        }
-        // An eviction holds an object before it knows whether there is one.
-        let remote = self.partition.cached_files().into_iter().filter(|file| file.is_remote);
-        remote.map(|file| file.id).filter(|id| held.contains(id)).collect()
+        self.partition.remote_files().into_iter().filter(|(_, at)| is_here(at)).map(|(id, _)| id).collect()
     }
 
     async fn put_runs(&self, manifest: &mut PartitionManifest) {
