@@ -73,7 +73,7 @@ impl Snapshots {
         let StoredPart { location, folder, part, journal } = stored;
         // A cache without room, so that a replay leaves the large files in the store.
         let cache = (!journal.is_empty()).then(|| DiskCache::new(Arc::clone(&self.stores) as _));
-        let source = self.files_through(location, folder, cache.as_ref())?;
+        let source = self.files_through(location, folder, cache.as_ref(), None)?;
         let bytes = source.read_manifest(&part.manifest).await?;
         let decoded = tokio::task::spawn_blocking(move || PartitionManifest::decode(&bytes)).await;
         let manifest = decoded.map_err(|e| Error::internal(e.to_string()))?;

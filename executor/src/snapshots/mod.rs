@@ -116,13 +116,9 @@ impl Snapshots {
         InstallOptions { limit: Some(self.memory.clone()), ..InstallOptions::default() }
     }
 
-    /// The data files in a folder of a store. With a `cache`, an installation leaves the large ones there.
-    fn files_through(&self, location: &str, folder: &str, cache: Option<&Arc<DiskCache>>) -> Result<Arc<StoredFiles>> {
-        self.files_with_spares(location, folder, cache, None)
-    }
-
-    /// The same. What the folder lacks is read from `spares`.
-    fn files_with_spares(
+    /// The data files in a folder of a store. With a `cache`, an installation leaves the large ones there. What the folder
+    /// lacks is read from `spares`.
+    fn files_through(
         &self,
         location: &str,
         folder: &str,
@@ -142,7 +138,7 @@ impl Snapshots {
 
     /// The same, to be fetched whole.
     fn files(&self, location: &str, folder: &str) -> Result<Arc<StoredFiles>> {
-        self.files_through(location, folder, None)
+        self.files_through(location, folder, None, None)
     }
 
     /// The store that a JSON text names.

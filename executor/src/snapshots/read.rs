@@ -50,7 +50,7 @@ impl Snapshots {
         let permit = Arc::clone(&self.reads).acquire_owned().await.map_err(|e| Error::internal(e.to_string()))?;
         // A cache without room: each block is read once.
         let cache = DiskCache::new(Arc::clone(&self.stores) as _);
-        let source = self.files_through(&request.location, &request.folder, Some(&cache))?;
+        let source = self.files_through(&request.location, &request.folder, Some(&cache), None)?;
         let bytes = source.read_manifest(&request.part.manifest).await?;
         let manifest = PartitionManifest::decode(&bytes).map_err(|e| from_storage("reading a manifest", e))?;
         // Their runs would be fetched whole.

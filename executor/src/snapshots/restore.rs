@@ -228,7 +228,7 @@ impl Job {
             spares.is_some() || self.failure.lock().as_ref().is_some_and(|error| error.kind == ErrorKind::Corrupt);
         let cache = Some(&snapshots.disk_cache)
             .filter(|_| self.wanted.opens_early && std::ptr::eq(start, snapshot) && !is_doubted);
-        let source = snapshots.files_with_spares(&start.location, &start.folder, cache, spares)?;
+        let source = snapshots.files_through(&start.location, &start.folder, cache, spares)?;
         let own = Arc::clone(&source);
         let failed = |e| own.failed("restoring a partition", e);
         let manifest = PartitionManifest::decode(&source.read_manifest(object).await?).map_err(failed)?;
@@ -248,7 +248,7 @@ impl Job {
             None => Partition::install(dir, &manifest, source, options.clone(), &install).await,
         };
         let installed = installed.map_err(failed)?;
-        let journal = snapshots.files_with_spares(&snapshot.location, &snapshot.folder, cache, spares)?;
+        let journal = snapshots.files_through(&snapshot.location, &snapshot.folder, cache, spares)?;
         let replayed = replay(&installed, &start.journal, &journal, &snapshots.install_options()).await;
         let rows = installed.summary().rows;
         let error = match (replayed, start.rows.filter(|committed| *committed != rows)) {

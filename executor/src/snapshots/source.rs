@@ -74,13 +74,16 @@ impl StoredFiles {
     }
 }
 
+/// Whether an object is absent or truncated.
+pub(super) fn is_missing(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
+}
+
 /// What a failed installation from a store means. What a peer lacks may be there the next time; what is missing or cut short in a
 /// store is damage, and so is a write of a journal that does not fit the files before it.
 pub(super) fn from_store(doing: &str, error: cayenne::Error) -> Error {
     let damaged = match &error {
-        cayenne::Error::CopyFailed { source, .. } => {
-            matches!(source.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
-        }
+        cayenne::Error::CopyFailed { source, .. } => is_missing(source),
         other => matches!(other, cayenne::Error::WriteConflict { .. }),
     };
     let error = from_storage(doing, error);

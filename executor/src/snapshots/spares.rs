@@ -7,6 +7,8 @@ use cayenne::{FileSource, ManifestFile};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
+use super::source::is_missing;
+
 /// Asks where a partition's files may be now.
 pub(crate) type FindSpares = Box<dyn Fn() -> BoxFuture<'static, Vec<Spare>> + Send + Sync>;
 
@@ -67,8 +69,4 @@ impl Spares {
     pub(super) fn rejections(&self) -> usize {
         self.skipped.lock().values().sum()
     }
-}
-
-fn is_missing(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
 }
