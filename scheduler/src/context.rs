@@ -22,8 +22,13 @@ use ancho_frontend::{
 use ancho_planner::{
     attempt::Attempt,
     catalog::{
-        files::FileTables, loads::RunningLoads, past::PastTables, postgres::Connection, scope::Scope,
-        session_functions::SessionValues, set_config::Assignment,
+        files::FileTables,
+        loads::RunningLoads,
+        past::{PastTables, Refusal},
+        postgres::Connection,
+        scope::Scope,
+        session_functions::SessionValues,
+        set_config::Assignment,
     },
     distribute::suspects::Suspects,
     optimizer::hints::DisabledRules,
@@ -594,13 +599,8 @@ impl StatementContext {
             if retry.prefers_store()
                 && let Ok(attempt) = &attempt
             {
-                PastTables::prefer(attempt.session());
-                if retry.requires_store() {
-                    PastTables::require(attempt.session());
-                }
-                if self.within.is_some() {
-                    PastTables::prefer_for_moved(attempt.session(), self.node.state());
-                }
+                let newest = self.within.is_some().then(|| self.node.state());
+                PastTables::prefer(attempt.session(), Refusal { is_final: retry.requires_store(), newest });
             }
             let work = &work;
             // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.

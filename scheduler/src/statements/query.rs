@@ -6,7 +6,7 @@ use ancho_common::{
     sql_text::Text,
 };
 use ancho_frontend::service::{QueryStream, StatementKind};
-use ancho_planner::{attempt::Attempt, refusal::PlanResult};
+use ancho_planner::{attempt::Attempt, catalog::past::PastTables, refusal::PlanResult};
 use arrow::{
     array::RecordBatch,
     compute::concat_batches,
@@ -74,6 +74,7 @@ impl StatementContext {
     /// `known` is the plan of an earlier call, if there is one.
     async fn rows(&self, call: Call<'_>, known: Option<&Query>, parsed: Option<&DfStatement>) -> Result<QueryStream> {
         self.attempts(|state, mut attempt| async move {
+            let known = known.filter(|_| PastTables::refusal(attempt.session()).is_none());
             let query = if let Some(query) = self.usable(known, &state)? {
                 self.for_values(&attempt, call, &query).await?
             } else {

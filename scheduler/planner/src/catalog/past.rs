@@ -1,10 +1,7 @@
 //! Former states of tables that only an object store has.
 //!
 //! A table function cannot wait for a store. It notes what it needs and fails; that is fetched, and planning starts again.
-use std::sync::{
-    Arc, OnceLock,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::{Arc, OnceLock};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
@@ -48,15 +45,21 @@ pub trait PastOpener: std::fmt::Debug + Send + Sync {
     fn open<'a>(&'a self, state: &'a ClusterState, lookup: &'a Lookup) -> BoxFuture<'a, Result<Past>>;
 }
 
+/// Owners have refused to read a former version in earlier attempts.
+#[derive(Debug, Clone)]
+pub struct Refusal {
+    /// For longer than a move explains, so a version that the store lacks is gone.
+    pub is_final: bool,
+    /// The newest state, if the attempt reads a transaction's snapshot.
+    pub newest: Option<Arc<ClusterState>>,
+}
+
 /// The look-ups of one attempt, as an extension of its session.
 #[derive(Debug)]
 pub struct PastTables {
     opener: Box<dyn PastOpener>,
     state: Arc<ClusterState>,
-    preferred: AtomicBool,
-    required: AtomicBool,
-    /// The newest state, if `state` is a transaction's snapshot that owners have refused to read.
-    newest: OnceLock<Arc<ClusterState>>,
+    refusal: OnceLock<Refusal>,
     wanted: Mutex<Option<Lookup>>,
     found: Mutex<Vec<(Lookup, Result<Past>)>>,
 }
@@ -65,46 +68,19 @@ impl PastTables {
     /// With nothing looked up yet.
     #[must_use]
     pub fn new(opener: Box<dyn PastOpener>, state: Arc<ClusterState>) -> Self {
-        Self {
-            opener,
-            state,
-            preferred: AtomicBool::new(false),
-            required: AtomicBool::new(false),
-            newest: OnceLock::new(),
-            wanted: Mutex::default(),
-            found: Mutex::default(),
-        }
+        Self { opener, state, refusal: OnceLock::new(), wanted: Mutex::default(), found: Mutex::default() }
     }
 
     /// Has a session read from the store also those former versions that executors should still have.
-    pub fn prefer(session: &SessionState) {
+    pub fn prefer(session: &SessionState, refusal: Refusal) {
         if let Some(tables) = session.config().get_extension::<Self>() {
-            tables.preferred.store(true, Ordering::Relaxed);
+            tables.refusal.get_or_init(|| refusal);
         }
     }
 
-    /// Has a session fail for a former version that the store lacks, instead of asking the executors again.
-    #[doc(hidden)]
-    pub fn require(session: &SessionState) {
-        if let Some(tables) = session.config().get_extension::<Self>() {
-            tables.required.store(true, Ordering::Relaxed);
-        }
-    }
-
-    pub(super) fn is_required(session: &dyn Session) -> bool {
-        session.config().get_extension::<Self>().is_some_and(|tables| tables.required.load(Ordering::Relaxed))
-    }
-
-    /// Has a transaction's statement read from the store the tables whose partitions have moved since its snapshot.
-    pub fn prefer_for_moved(session: &SessionState, newest: Arc<ClusterState>) {
-        if let Some(tables) = session.config().get_extension::<Self>() {
-            tables.newest.get_or_init(|| newest);
-        }
-    }
-
-    /// The state that [`Self::prefer_for_moved`] was given.
-    pub(super) fn newest(&self) -> Option<&Arc<ClusterState>> {
-        self.newest.get()
+    /// What [`Self::prefer`] was given. A plan that was made without it would ask the same owners again.
+    pub fn refusal(session: &dyn Session) -> Option<Refusal> {
+        session.config().get_extension::<Self>()?.refusal.get().cloned()
     }
 
     /// The rows of exactly this version of a table, if its journals have it.
@@ -120,10 +96,6 @@ impl PastTables {
             Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
-    }
-
-    pub(super) fn is_preferred(session: &dyn Session) -> bool {
-        session.config().get_extension::<Self>().is_some_and(|tables| tables.preferred.load(Ordering::Relaxed))
     }
 
     /// What was found. The first call fails, and has [`Self::fetch`] look it up.

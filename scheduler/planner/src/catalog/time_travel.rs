@@ -266,16 +266,15 @@ fn at_point(session: &dyn Session, topology: &Topology, table: &Arc<Table>, poin
         if is_ahead || !topology.state.keeps_history(table) {
             return held;
         }
+        let refusal = PastTables::refusal(session);
         if let Ok(held) = held {
-            if held.version == table.version || !PastTables::is_preferred(session) {
-                return Ok(held);
-            }
+            let Some(refusal) = refusal.filter(|_| held.version != table.version) else { return Ok(held) };
             let same = Lookup::History(table.id, Point::Version(held.version));
             let stored = PastTables::get(session, same);
-            return if PastTables::is_required(session) { stored } else { Ok(stored.unwrap_or(held)) };
+            return if refusal.is_final { stored } else { Ok(stored.unwrap_or(held)) };
         }
         // An asynchronous journal skips versions, which an owner that got its partitions back may still have.
-        if !PastTables::is_preferred(session)
+        if refusal.is_none()
             && let Ok(former) = former_table(&topology.state, table, point)
         {
             let same = Lookup::History(table.id, Point::Version(former.version));
@@ -312,7 +311,7 @@ fn in_former_layout(
     } else {
         Err(Error::not_found(format!("that version of table {} has expired", table.name)))
     };
-    if !state.keeps_history(table) || (held.is_ok() && !PastTables::is_preferred(session)) {
+    if !state.keeps_history(table) || (held.is_ok() && PastTables::refusal(session).is_none()) {
         return held;
     }
     PastTables::get(session, Lookup::History(former.id, point)).or_else(|error| held.map_err(|_| error))
