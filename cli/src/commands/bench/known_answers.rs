@@ -8,6 +8,9 @@ use anyhow::{Context, anyhow};
 
 use super::beside::beside;
 
+/// Enough keys for each hash bucket to have some.
+const FIRST_KEYS: u32 = 1000;
+
 /// A query and its answer.
 pub(super) struct Known {
     sql: String,
@@ -20,6 +23,8 @@ pub(super) struct Load {
     pub(super) queries: Vec<Known>,
     /// Reads a column of every partition of every table.
     pub(super) everything: Known,
+    /// Reads a few rows of every partition of every table.
+    pub(super) first_keys: Known,
 }
 
 impl Known {
@@ -34,15 +39,25 @@ impl Known {
     }
 }
 
+/// Adds up the first key column of each table, as far as `limit`.
+fn key_sums(limit: Option<u32>) -> String {
+    let sum = |table: Table| {
+        let key = table.primary_key()[0];
+        let filter = limit.map_or_else(String::new, |limit| format!(" WHERE {key} <= {limit}"));
+        format!("SELECT CAST(sum({key}) AS BIGINT) AS n FROM {table}{filter}")
+    };
+    Table::ALL.map(sum).join(" UNION ALL ")
+}
+
 impl Load {
     pub(super) async fn judged_by(judge: &mut dyn SqlEngine) -> anyhow::Result<Self> {
         let mut queries = Vec::new();
         for query in &QUERIES {
             queries.push(Known::ask(judge, query.sql.to_owned(), query.diff_options()).await?);
         }
-        let sums =
-            Table::ALL.map(|table| format!("SELECT CAST(sum({}) AS BIGINT) AS n FROM {table}", table.primary_key()[0]));
-        Ok(Self { queries, everything: Known::ask(judge, sums.join(" UNION ALL "), DiffOptions::default()).await? })
+        let everything = Known::ask(judge, key_sums(None), DiffOptions::default()).await?;
+        let first_keys = Known::ask(judge, key_sums(Some(FIRST_KEYS)), DiffOptions::default()).await?;
+        Ok(Self { queries, everything, first_keys })
     }
 
     /// Runs whole rounds [`beside`] `work`, and returns the times of the queries. A wrong answer is a failure.

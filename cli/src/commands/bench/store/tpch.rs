@@ -103,11 +103,16 @@ async fn lose_disk(
 ) -> anyhow::Result<()> {
     let before = setup.proxy.traffic();
     let (lost, assigned) = fail_over(cluster).await?;
+    let so_far = || (assigned.elapsed().as_secs_f64(), (setup.proxy.traffic() - before).downloaded as f64 / MB);
+    load.first_keys.check(&mut cluster.sql).await?;
+    let (served, _) = so_far();
     load.everything.check(&mut cluster.sql).await?;
-    let served = assigned.elapsed().as_secs_f64();
+    let (scanned, scanned_mb) = so_far();
     cluster.until_filled(1).await?;
-    let (filled, read) = (assigned.elapsed().as_secs_f64(), (setup.proxy.traffic() - before).downloaded as f64 / MB);
+    let (filled, read) = so_far();
     at_most(findings, &format!("a lost disk of {:.0} MB: until all serve", lost as f64 / MB), "s", served, 3.0);
+    let transfer = ("their transfer", scanned_mb * MB / setup.link.bytes_per_second);
+    findings.cost("  until all keys are read", "s", scanned, transfer, None);
     findings.rate("  filling, MB", read / filled, ("the link", setup.link.bytes_per_second / MB), Some(0.8));
     Ok(())
 }
