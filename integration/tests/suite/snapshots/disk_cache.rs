@@ -144,7 +144,7 @@ fn one_key_of_the_past_and_undrop_download_little() {
     run(async {
         let _turn = turns::shared().await?;
         let store = tempfile::tempdir()?;
-        let builder = ProcessBuilder::default().executors(1).executor_flags("--disk-cache 1MiB");
+        let builder = ProcessBuilder::default().executors(1).executor_flags("--disk-cache 1MiB --segment-cache 0");
         let (cluster, client) = start(builder, &in_folder(store.path())).await?;
         let rows = load(&client, "t", 2, "").await?;
         client.update("CREATE SNAPSHOT OF t").await?;
@@ -155,8 +155,11 @@ fn one_key_of_the_past_and_undrop_download_little() {
         ensure!(number(&client, &format!("SELECT count(*) FROM {past} WHERE k = 77")).await? == 1);
         ensure!(number(&client, &format!("SELECT count(*) FROM {past} WHERE k > 99999999 AND s <> ''")).await? == 0);
         let read = cluster.metric(FROM_STORE).await? - before;
-        ensure!(read > 0.0 && read < 300_000.0, "{read} of {bytes} bytes");
+        // The disk cache may have the keys already, but cannot have all rows.
+        ensure!(read < 300_000.0, "{read} of {bytes} bytes");
         ensure!(contents(&client, &past).await? == rows);
+        let read = cluster.metric(FROM_STORE).await? - before;
+        ensure!(read > 2e6, "{read} of {bytes} bytes");
 
         client.update("DROP TABLE t").await?;
         client.update("UNDROP TABLE t").await?;
