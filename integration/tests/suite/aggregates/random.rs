@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 
 use super::{check, rows};
 
-const KEYS: i64 = 400;
+pub(crate) const KEYS: i64 = 400;
 const CALLS: &str = "count(*), count(v), sum(v), min(v), max(v)";
 
 /// The group and value of each key of table `t`.
@@ -45,7 +45,7 @@ impl Model {
         match random.random_range(0..3) {
             0 => {
                 self.0.extend([(key, (group, value)), (key + 1, (0, Some(1)))]);
-                format!("INSERT INTO t VALUES ({key}, {group}, {}), ({}, 0, 1)", shown(value), key + 1)
+                format!("INSERT INTO t (k, g, v) VALUES ({key}, {group}, {}), ({}, 0, 1)", shown(value), key + 1)
             }
             1 => {
                 self.0.iter_mut().filter(|(k, _)| **k % modulus == rest).for_each(|(_, row)| *row = (group, value));

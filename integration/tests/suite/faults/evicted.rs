@@ -8,9 +8,12 @@ use ancho_integration::{
     wait_until,
 };
 use anyhow::ensure;
+use tempfile::TempDir;
 
 /// Rows with 16 KiB of padding each. In three partitions, they make files of about 1.6 MiB.
 pub(crate) const PADDED_ROWS: i64 = 600;
+/// No cache in memory hides that a file is evicted.
+pub(super) const SMALL_CACHE: &str = "--disk-cache 1MiB --segment-cache 0";
 const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Where the data files of a suite's tables are.
@@ -21,12 +24,20 @@ pub(crate) enum Files {
 }
 
 impl Files {
-    /// No cache in memory hides that a file is evicted.
     pub(crate) fn configure(self, builder: ProcessBuilder) -> ProcessBuilder {
         match self {
             Self::Local => builder,
-            Self::Evicted => builder.executor_flags("--disk-cache 1MiB --segment-cache 0"),
+            Self::Evicted => builder.executor_flags(SMALL_CACHE),
         }
+    }
+
+    /// Starts the cluster. Evicted files go to a store in the returned folder.
+    pub(super) async fn start(self, builder: ProcessBuilder) -> anyhow::Result<(Processes, TempDir)> {
+        let (cluster, store) = (self.configure(builder).start().await?, tempfile::tempdir()?);
+        if self == Self::Evicted {
+            store_in(&cluster.client(0)?, store.path()).await?;
+        }
+        Ok((cluster, store))
     }
 }
 
@@ -52,13 +63,37 @@ pub(crate) async fn pad(client: &Client, table: &str, values: &str) -> anyhow::R
     wait_evicted(client, table).await
 }
 
+/// Gives the rows of `t`, whose `key` is in `0..keys`, a new padding: about 3 MiB in one file of each partition.
+/// No row is added, so a suite's model stays right.
+pub(super) async fn widen(client: &Client, key: &str, keys: i64) -> anyhow::Result<()> {
+    let partitions = client.query("SELECT count(*) FROM system.partitions WHERE table_name = 't'").await?;
+    let parts = 200_000 * single_integer(&partitions)? / keys + 1;
+    let merge = format!(
+        "MERGE INTO t USING (SELECT value / {parts} AS n, string_agg(md5(CAST(value AS VARCHAR)), '') AS s \
+         FROM range({}) GROUP BY 1) AS noise ON t.{key} = noise.n \
+         WHEN MATCHED THEN UPDATE SET padding = md5(noise.s) || noise.s",
+        keys * parts
+    );
+    for sql in ["ALTER TABLE t ADD COLUMN IF NOT EXISTS padding VARCHAR", merge.as_str(), "OPTIMIZE TABLE t"] {
+        client.update(sql).await?;
+    }
+    Ok(())
+}
+
+/// The bytes of a table that are not on the disks of its replicas.
+pub(super) async fn store_only_bytes(client: &Client, table: &str) -> anyhow::Result<i64> {
+    Ok(client.status().await?["store_only_bytes"][table].as_i64().unwrap_or(0))
+}
+
 /// Waits until the large files of all replicas are only in the store.
-async fn wait_evicted(client: &Client, table: &str) -> anyhow::Result<()> {
-    let replicas = format!("SELECT CAST(sum(replicas) AS BIGINT) FROM system.partitions WHERE table_name = '{table}'");
+pub(super) async fn wait_evicted(client: &Client, table: &str) -> anyhow::Result<()> {
+    let replicas = format!(
+        "SELECT greatest(CAST(sum(replicas) AS BIGINT), count(*)) FROM system.partitions WHERE table_name = '{table}'"
+    );
     wait_until(&format!("the files of {table} are evicted"), PATIENCE, || async {
-        let bytes = client.status().await?["store_only_bytes"][table].as_i64().unwrap_or(0);
+        let bytes = store_only_bytes(client, table).await?;
         let replicas = single_integer(&client.query(&replicas).await?)?;
-        ensure!(bytes > replicas.max(3) * 1_500_000, "{bytes} bytes of {replicas} replicas");
+        ensure!(bytes > replicas * 1_500_000, "{bytes} bytes of {replicas} replicas");
         Ok(Some(()))
     })
     .await

@@ -9,7 +9,11 @@ use ancho_integration::{
 };
 use anyhow::ensure;
 
-use super::{cluster_of, lose, wait_whole};
+use super::{
+    cluster_of,
+    evicted::{Files, check_padding, wait_evicted, widen},
+    lose, wait_whole,
+};
 
 const ROWS: i64 = 20_000;
 const JOIN: &str = "SELECT count(t.id), sum(t.id) FROM wanted w LEFT JOIN t ON t.code = w.code";
@@ -51,34 +55,52 @@ fn corrupt_indexes(cluster: &Processes, executor: usize) -> anyhow::Result<usize
 
 #[test]
 fn corrupt_indexes_and_a_lost_executor_change_no_join() {
-    run(async {
-        let _turn = turns::shared().await?;
-        let mut cluster = cluster_of(3).start().await?;
-        let client = cluster.client(0)?;
-        for sql in [
-            "CREATE TABLE t (id BIGINT, code TEXT) WITH (indexes = 'code', replicas = 2) PARTITION BY (bucket(3, id))",
-            format!("INSERT INTO t SELECT value, CAST(value % 5000 AS TEXT) FROM range(0, {ROWS})").as_str(),
-            "DELETE FROM t WHERE id % 10 = 3",
-            "CREATE TABLE wanted (code TEXT) WITH (replicas = 2)",
-            "INSERT INTO wanted SELECT CAST(value AS TEXT) FROM range(0, 5000, 251)",
-        ] {
-            client.update(sql).await?;
-        }
-        wait_indexed(&client).await?;
+    run(corrupt_and_lose(Files::Local));
+}
 
-        let corrupted = (0..3).map(|executor| corrupt_indexes(&cluster, executor)).sum::<anyhow::Result<usize>>()?;
-        ensure!(corrupted >= 3, "only {corrupted} index files");
-        check(&client).await?;
-        wait_indexed(&client).await?;
+async fn corrupt_and_lose(files: Files) -> anyhow::Result<()> {
+    let _turn = turns::shared().await?;
+    let (mut cluster, _store) = files.start(cluster_of(3)).await?;
+    let client = cluster.client(0)?;
+    for sql in [
+        "CREATE TABLE t (id BIGINT, code TEXT) WITH (indexes = 'code', replicas = 2) PARTITION BY (bucket(3, id))",
+        format!("INSERT INTO t SELECT value, CAST(value % 5000 AS TEXT) FROM range(0, {ROWS})").as_str(),
+        "DELETE FROM t WHERE id % 10 = 3",
+        "CREATE TABLE wanted (code TEXT) WITH (replicas = 2)",
+        "INSERT INTO wanted SELECT CAST(value AS TEXT) FROM range(0, 5000, 251)",
+    ] {
+        client.update(sql).await?;
+    }
+    if files == Files::Evicted {
+        widen(&client, "id", ROWS).await?;
+        wait_evicted(&client, "t").await?;
+    }
+    wait_indexed(&client).await?;
 
-        // Before the cluster has noticed the loss.
-        lose(&mut cluster, 0)?;
-        let (clustered, checked) = tokio::join!(client.update("ALTER TABLE t CLUSTER BY (code)"), check(&client));
-        clustered?;
-        checked?;
-        wait_whole(&client).await?;
-        wait_indexed(&client).await?;
-        ensure!(single_integer(&client.query("SELECT count(*) FROM t").await?)? == ROWS / 10 * 9);
-        cluster.stop().await
-    });
+    let corrupted = (0..3).map(|executor| corrupt_indexes(&cluster, executor)).sum::<anyhow::Result<usize>>()?;
+    ensure!(corrupted >= 3, "only {corrupted} index files");
+    check(&client).await?;
+    wait_indexed(&client).await?;
+
+    // Before the cluster has noticed the loss.
+    lose(&mut cluster, 0)?;
+    let (clustered, checked) = tokio::join!(client.update("ALTER TABLE t CLUSTER BY (code)"), check(&client));
+    clustered?;
+    checked?;
+    wait_whole(&client).await?;
+    wait_indexed(&client).await?;
+    ensure!(single_integer(&client.query("SELECT count(*) FROM t").await?)? == ROWS / 10 * 9);
+    if files == Files::Evicted {
+        check_padding(&cluster, &client, "t", ROWS / 10 * 9).await?;
+    }
+    cluster.stop().await
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn corrupt_indexes_and_a_lost_executor_change_no_join_of_evicted_files() {
+        run(corrupt_and_lose(Files::Evicted));
+    }
 }

@@ -50,7 +50,9 @@ mod full {
 
     use super::*;
     use crate::faults::{
-        cluster_of, drain_primary, lose, primary_number, wait_drained, wait_whole,
+        cluster_of, drain_primary,
+        evicted::{Files, store_in, wait_evicted},
+        lose, primary_number, wait_drained, wait_whole,
         wide::{RESTORED, as_of, snapshot, version},
     };
 
@@ -109,27 +111,42 @@ mod full {
 
     #[test]
     fn a_follower_that_becomes_the_primary_keeps_the_order() {
-        run(async {
-            let _turn = turns::shared().await?;
-            let mut cluster = cluster_of(3).start().await?;
-            let client = cluster.client(0)?;
-            let mut wide = create_unsorted(&client, "replicas = 2").await?;
-            wait_whole(&client).await?;
-            learn(&cluster, &client, &mut wide).await?;
-            wait_learned(&client).await?;
-            // The follower needs the sorted file for these.
-            wide.change_by_key(&cluster, &client).await?;
+        run(lose_the_primary(Files::Local));
+    }
 
-            let lost = primary_number(&cluster, &client, 3).await?;
-            lose(&mut cluster, lost)?;
-            wide.check_all(&client).await.context("after the failover")?;
-            wait_sorted(&client).await?;
-            // Without an order, this compaction would sort by the key.
-            wide.change(&client, &[Change::Upsert, Change::Optimize, Change::Values]).await?;
-            wait_sorted(&client).await.context("after a compaction")?;
-            wide.check_all(&client).await?;
-            cluster.stop().await
-        });
+    #[test]
+    fn a_follower_with_evicted_files_keeps_the_order() {
+        run(lose_the_primary(Files::Evicted));
+    }
+
+    async fn lose_the_primary(files: Files) -> Result<()> {
+        let _turn = turns::shared().await?;
+        let store = tempfile::tempdir()?;
+        let mut cluster = files.configure(cluster_of(3)).start().await?;
+        let client = cluster.client(0)?;
+        let mut wide = create_unsorted(&client, "replicas = 2").await?;
+        wait_whole(&client).await?;
+        learn(&cluster, &client, &mut wide).await?;
+        wait_learned(&client).await?;
+        if files == Files::Evicted {
+            // The store comes last, since compaction by itself sorts no evicted file.
+            wide.widen(&client).await?;
+            store_in(&client, store.path()).await?;
+            wait_evicted(&client, "t").await?;
+        }
+        // The follower needs the sorted file for these.
+        wide.change_by_key(&cluster, &client).await?;
+
+        let lost = primary_number(&cluster, &client, 3).await?;
+        lose(&mut cluster, lost)?;
+        wide.check_all(&client).await.context("after the failover")?;
+        wide.check_evicted(&cluster, &client).await?;
+        wait_sorted(&client).await?;
+        // Without an order, this compaction would sort by the key.
+        wide.change(&client, &[Change::Upsert, Change::Optimize, Change::Values]).await?;
+        wait_sorted(&client).await.context("after a compaction")?;
+        wide.check_all(&client).await?;
+        cluster.stop().await
     }
 
     #[test]

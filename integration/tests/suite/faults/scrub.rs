@@ -212,6 +212,7 @@ mod full {
     use ancho_integration::object_store::S3Server;
 
     use super::*;
+    use crate::faults::evicted::Files;
 
     /// Moves the file of table `t` at `path` to the cold tier.
     async fn make_cold(client: &Client, server: &S3Server, path: &Path) -> Result<()> {
@@ -301,41 +302,48 @@ mod full {
 
     #[test]
     fn a_load_causes_no_finding_and_survives_corrupt_files() {
-        run(async {
-            let _turn = turns::shared().await?;
-            let mut cluster = cluster_of(2).executor_flags(EAGER).start().await?;
-            let clients = [cluster.client(0)?];
-            let options = "replicas = 2, cayenne_tail_max_bytes = 0";
-            let mut ledger = Ledger::start(&clients, "keyed", "PRIMARY KEY", options, true).await?;
-            ledger.advance(10).await?;
-            wait_for_passes(&clients[0], 2).await?;
-            let found = clients[0].query("SELECT kind, state, problem FROM system.scrub_findings").await?;
-            ensure!(found.rows() == 0, "writes and compaction are no faults: {:?}", sorted_rows(&found)?);
+        run(corrupt_under_load(Files::Local));
+    }
 
-            for executor in [0, 1] {
-                let partitions = fs::read_dir(cluster.executor_dir(executor).join("partitions"))?;
-                let files: Vec<PathBuf> = partitions.flatten().flat_map(|dir| files_in(&dir.path())).collect();
-                // A file may be collected first.
-                let corrupted = files.iter().filter(|path| flip(path).is_ok()).count();
-                ensure!(corrupted > 0, "no file was corrupted");
-                if executor == 1 {
-                    cluster.kill_executor(executor)?;
-                    cluster.start_executor(executor)?;
-                }
-                ledger.advance(4).await?;
-                wait_until("every copy is valid", PATIENCE, || async {
-                    let report: serde_json::Value =
-                        serde_json::from_slice(&clients[0].action("ancho.verify", "").await?)?;
-                    let copies = report["partitions"].as_array().into_iter().flatten();
-                    ensure!(copies.filter(|copy| copy["problems"] == serde_json::json!([])).count() == 6, "{report}");
-                    Ok(Some(()))
-                })
-                .await?;
-                wait_whole(&clients[0]).await?;
+    #[test]
+    fn a_load_on_evicted_files_causes_no_finding_and_survives_corrupt_files() {
+        run(corrupt_under_load(Files::Evicted));
+    }
+
+    async fn corrupt_under_load(files: Files) -> Result<()> {
+        let _turn = turns::shared().await?;
+        let (mut cluster, _store) = files.start(cluster_of(2).executor_flags(EAGER)).await?;
+        let clients = [cluster.client(0)?];
+        let options = "replicas = 2, cayenne_tail_max_bytes = 0";
+        let mut ledger = Ledger::start_with(files, &clients, "keyed", "PRIMARY KEY", options, true).await?;
+        ledger.advance(10).await?;
+        wait_for_passes(&clients[0], 2).await?;
+        let found = clients[0].query("SELECT kind, state, problem FROM system.scrub_findings").await?;
+        ensure!(found.rows() == 0, "writes and compaction are no faults: {:?}", sorted_rows(&found)?);
+
+        for executor in [0, 1] {
+            let partitions = fs::read_dir(cluster.executor_dir(executor).join("partitions"))?;
+            let local: Vec<PathBuf> = partitions.flatten().flat_map(|dir| files_in(&dir.path())).collect();
+            // A file may be collected first.
+            let corrupted = local.iter().filter(|path| flip(path).is_ok()).count();
+            ensure!(corrupted > 0, "no file was corrupted");
+            if executor == 1 {
+                cluster.kill_executor(executor)?;
+                cluster.start_executor(executor)?;
             }
-            ledger.check().await?;
-            wait_for_findings(&clients[0], 0, "state NOT IN ('repaired', 'resolved')").await?;
-            cluster.stop().await
-        });
+            ledger.advance(4).await?;
+            wait_until("every copy is valid", PATIENCE, || async {
+                let report: serde_json::Value = serde_json::from_slice(&clients[0].action("ancho.verify", "").await?)?;
+                let copies = report["partitions"].as_array().into_iter().flatten();
+                ensure!(copies.filter(|copy| copy["problems"] == serde_json::json!([])).count() == 6, "{report}");
+                Ok(Some(()))
+            })
+            .await?;
+            wait_whole(&clients[0]).await?;
+        }
+        ledger.check().await?;
+        ledger.check_evicted(&cluster).await?;
+        wait_for_findings(&clients[0], 0, "state NOT IN ('repaired', 'resolved')").await?;
+        cluster.stop().await
     }
 }

@@ -13,7 +13,11 @@ use nix::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::{cluster_of, lose, wait_whole};
+use super::{
+    cluster_of,
+    evicted::{Files, PADDED_ROWS, check_padding, wait_evicted},
+    lose, wait_whole,
+};
 use crate::refresh::writes::{AUDIT, BACK, DEADLINE, THROUGH, converged, spec, there};
 
 const TABLE: &str = "CREATE TABLE t (id int PRIMARY KEY, v bigint); INSERT INTO t VALUES (1, 0), (2, 0)";
@@ -139,7 +143,7 @@ impl Load {
             count += 1;
             let id = writer * 1_000_000 + count;
             send(clients, &format!("add-{id}"), &format!("UPDATE t SET v = v + 1 WHERE id = {writer}")).await?;
-            send(clients, &format!("new-{id}"), &format!("INSERT INTO t VALUES ({id}, 1)")).await?;
+            send(clients, &format!("new-{id}"), &format!("INSERT INTO t (id, v) VALUES ({id}, 1)")).await?;
             self.acknowledged.fetch_add(1, Ordering::Relaxed);
             sleep(Duration::from_millis(20)).await;
         }
@@ -176,7 +180,7 @@ impl Load {
         let leader = cluster.wait_leader(DEADLINE).await?;
         cluster.pause_scheduler(leader, true)?;
         let other = cluster.client((leader + 1) % 3)?;
-        send(&[other], "while-paused", "INSERT INTO t VALUES (0, 0)").await?;
+        send(&[other], "while-paused", "INSERT INTO t (id, v) VALUES (0, 0)").await?;
         cluster.pause_scheduler(leader, false)?;
         self.advance().await
     }
@@ -184,28 +188,56 @@ impl Load {
 
 #[test]
 fn no_acknowledged_write_back_is_lost_with_disks_leaders_or_the_source() {
-    run(async {
-        let _turn = turns::shared().await?;
-        let (mut postgres, mut cluster) = tokio::try_join!(Postgres::start(), cluster_of(3).schedulers(3).start())?;
-        let clients = [cluster.client(0)?, cluster.client(1)?, cluster.client(2)?];
-        postgres.execute(&format!("{TABLE}; {AUDIT}; ALTER TABLE audit ADD COLUMN n serial")).await?;
-        clients[0].apply(&spec(&postgres, "t", BACK, "partition_by: ['bucket(3, id)'], replicas: 2,")).await?;
-        let load = Load::default();
-        let trouble = async {
-            let outcome = load.trouble(&mut cluster, &mut postgres).await;
-            load.stop.store(true, Ordering::Relaxed);
-            outcome
-        };
-        let (counts, trouble) = join(try_join_all([load.write(&clients, 1), load.write(&clients, 2)]), trouble).await;
-        let counts = counts?;
-        trouble?;
-        converged(&clients[0], &postgres, "SELECT concat(id, ':', v) FROM t").await?;
-        let sum = there(&postgres, "SELECT sum(v) FROM t").await?;
-        ensure!(sum == [(2 * (counts[0] + counts[1])).to_string()], "{sum:?} after {counts:?} rounds");
-        let repeated = "SELECT concat(id, ':', v) FROM (SELECT id, v, lag(v) OVER (PARTITION BY id ORDER BY n) AS before \
+    run(write_back_under_faults(Files::Local));
+}
+
+async fn write_back_under_faults(files: Files) -> anyhow::Result<()> {
+    let _turn = turns::shared().await?;
+    let (store, builder) = (tempfile::tempdir()?, files.configure(cluster_of(3).schedulers(3)));
+    let (mut postgres, mut cluster) = tokio::try_join!(Postgres::start(), builder.start())?;
+    let clients = [cluster.client(0)?, cluster.client(1)?, cluster.client(2)?];
+    postgres.execute(&format!("{TABLE}; {AUDIT}; ALTER TABLE audit ADD COLUMN n serial")).await?;
+    let datasets = spec(&postgres, "t", BACK, "partition_by: ['bucket(3, id)'], replicas: 2,");
+    if files == Files::Evicted {
+        let pad = format!(
+            "ALTER TABLE t ADD COLUMN padding text; INSERT INTO t SELECT -1 - n, 0, md5(s) || s FROM \
+             (SELECT g / 512 AS n, string_agg(md5(g::text), '') AS s FROM generate_series(0, {}) g GROUP BY 1) noise",
+            PADDED_ROWS * 512 - 1
+        );
+        postgres.execute(&pad).await?;
+        let location = store.path().display().to_string();
+        clients[0].apply(&format!("runtime: {{state: {{location: 'file://{location}'}}}}\n{datasets}")).await?;
+        wait_evicted(&clients[0], "t").await?;
+    } else {
+        clients[0].apply(&datasets).await?;
+    }
+    let load = Load::default();
+    let trouble = async {
+        let outcome = load.trouble(&mut cluster, &mut postgres).await;
+        load.stop.store(true, Ordering::Relaxed);
+        outcome
+    };
+    let (counts, trouble) = join(try_join_all([load.write(&clients, 1), load.write(&clients, 2)]), trouble).await;
+    let counts = counts?;
+    trouble?;
+    converged(&clients[0], &postgres, "SELECT concat(id, ':', v) FROM t").await?;
+    let sum = there(&postgres, "SELECT sum(v) FROM t").await?;
+    ensure!(sum == [(2 * (counts[0] + counts[1])).to_string()], "{sum:?} after {counts:?} rounds");
+    let repeated = "SELECT concat(id, ':', v) FROM (SELECT id, v, lag(v) OVER (PARTITION BY id ORDER BY n) AS before \
                         FROM audit) a WHERE v <= before";
-        let repeated = there(&postgres, repeated).await?;
-        ensure!(repeated.is_empty(), "the source got these again, or after newer ones: {repeated:?}");
-        cluster.stop().await
-    });
+    let repeated = there(&postgres, repeated).await?;
+    ensure!(repeated.is_empty(), "the source got these again, or after newer ones: {repeated:?}");
+    if files == Files::Evicted {
+        check_padding(&cluster, &clients[0], "t", PADDED_ROWS).await?;
+    }
+    cluster.stop().await
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn no_write_back_to_evicted_files_is_lost_with_disks_leaders_or_the_source() {
+        run(write_back_under_faults(Files::Evicted));
+    }
 }

@@ -13,6 +13,7 @@ use anyhow::{Context, Result, bail, ensure};
 use tokio::time::sleep;
 use uuid::Uuid;
 
+use super::evicted::{Files, check_padding, widen};
 use crate::optimizer::scan_metric;
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -64,6 +65,7 @@ pub(crate) struct Wide {
     keys: i64,
     /// Counts the writes, so that each picks other rows.
     turn: i64,
+    files: Files,
 }
 
 /// A statement that the model has applied.
@@ -97,10 +99,24 @@ impl Wide {
     pub(super) async fn load(client: &Client, keys: i64, options: &str, layout: &str) -> Result<Self> {
         let options = format!("indexes = 'v', maintained_aggregates = '{CALLS} GROUP BY g', {options}");
         client.update(&format!("CREATE TABLE t ({COLUMNS}) WITH ({options}) {layout}")).await?;
-        let mut wide = Self { rows: BTreeMap::new(), keys, turn: 0 };
+        let mut wide = Self { rows: BTreeMap::new(), keys, turn: 0, files: Files::Local };
         let write = wide.upsert(0..keys);
         write.send(client).await?;
         Ok(wide)
+    }
+
+    /// Pads all rows anew, so that their files are large enough to be evicted.
+    pub(super) async fn widen(&mut self, client: &Client) -> Result<()> {
+        self.files = Files::Evicted;
+        widen(client, "k", self.keys).await
+    }
+
+    /// If it was widened: its files are evicted, and all rows have their padding.
+    pub(super) async fn check_evicted(&self, cluster: &Processes, client: &Client) -> Result<()> {
+        match self.files {
+            Files::Local => Ok(()),
+            Files::Evicted => check_padding(cluster, client, "t", i64::try_from(self.rows.len())?).await,
+        }
     }
 
     /// Applies a change to the model alone.
@@ -208,10 +224,11 @@ impl Wide {
         write.send(client).await
     }
 
-    /// Applies changes, and fails unless the updates of many rows derive files.
+    /// Applies changes, and fails unless the updates of many rows derive files. From evicted files, none is derived.
     pub(crate) async fn change(&mut self, client: &Client, changes: &[Change]) -> Result<()> {
         for &change in changes {
             match change {
+                _ if self.files == Files::Evicted => self.apply(client, change).await?,
                 Change::Values | Change::Merge | Change::Notes => self.derive(client, change).await?,
                 Change::Most => {
                     let open = client.begin().await?;
@@ -263,6 +280,10 @@ impl Wide {
     /// Deletes over a third of the rows, and waits until compaction has dropped them by itself.
     pub(super) async fn thin_out(&mut self, client: &Client) -> Result<()> {
         self.apply(client, Change::Delete(22)).await?;
+        if self.files == Files::Evicted {
+            // By itself, it leaves an evicted file until half of it is deleted.
+            self.apply(client, Change::Optimize).await?;
+        }
         let most = self.rows.len() as u64 * 11 / 10;
         wait_until("deleted rows are dropped", PATIENCE, || async {
             Ok((stored_rows(client).await? <= most).then_some(()))

@@ -7,7 +7,9 @@ use anyhow::{Context, ensure};
 use futures::future::try_join;
 
 use crate::faults::{
-    cluster_of, drain_primary, lose, primary_number, wait_drained, wait_whole,
+    cluster_of, drain_primary,
+    evicted::{Files, wait_evicted},
+    lose, primary_number, wait_drained, wait_whole,
     wide::{
         Change::{self, Delete, DeleteByKey, Merge, Most, Notes, Optimize, UpdateByKey, Upsert, Values},
         PATIENCE, RESTORED, Wide, as_of, snapshot, version,
@@ -105,37 +107,50 @@ fn derived_files_outlive_their_former_versions_and_move_beside_writes() {
 
 #[test]
 fn primaries_are_lost_right_after_updates() {
-    run(async {
-        let _turn = turns::shared().await?;
-        let mut cluster = cluster_of(3).start().await?;
-        let client = cluster.client(0)?;
-        let mut wide = Wide::create(&client, "replicas = 2").await?;
-        for last in [Values, UpdateByKey] {
-            wait_whole(&client).await?;
-            wide.change(&client, &[Merge]).await?;
-            wide.change_by_key(&cluster, &client).await?;
-            wide.change(&client, &[Notes]).await?;
-            let lost = primary_number(&cluster, &client, 3).await?;
-            // No read follows, so the follower may not have published it.
-            wide.apply(&client, last).await?;
-            lose(&mut cluster, lost)?;
-            wide.check_all(&client).await.with_context(|| format!("after {last:?}"))?;
-            // This write waits for a new replica.
-            wide.apply(&client, DeleteByKey).await?;
-            cluster.start_executor(lost)?;
-            cluster.wait_executors_ready().await?;
-        }
-        wait_whole(&client).await?;
-        wide.change(&client, &[Values]).await?;
+    run(lose_primaries(Files::Local));
+}
 
-        // The follower has to take over the compacted files.
-        wide.thin_out(&client).await?;
+#[test]
+fn primaries_are_lost_right_after_updates_of_evicted_files() {
+    run(lose_primaries(Files::Evicted));
+}
+
+async fn lose_primaries(files: Files) -> anyhow::Result<()> {
+    let _turn = turns::shared().await?;
+    let (mut cluster, _store) = files.start(cluster_of(3)).await?;
+    let client = cluster.client(0)?;
+    let mut wide = Wide::create(&client, "replicas = 2").await?;
+    for last in [Values, UpdateByKey] {
+        wait_whole(&client).await?;
+        wide.change(&client, &[Merge]).await?;
         wide.change_by_key(&cluster, &client).await?;
+        wide.change(&client, &[Notes]).await?;
+        if files == Files::Evicted {
+            // In each round, since the updates leave only small files.
+            wide.widen(&client).await?;
+            wait_evicted(&client, "t").await?;
+        }
         let lost = primary_number(&cluster, &client, 3).await?;
+        // No read follows, so the follower may not have published it.
+        wide.apply(&client, last).await?;
         lose(&mut cluster, lost)?;
-        wide.check_all(&client).await.context("after a compaction")?;
-        cluster.stop().await
-    });
+        wide.check_all(&client).await.with_context(|| format!("after {last:?}"))?;
+        // This write waits for a new replica.
+        wide.apply(&client, DeleteByKey).await?;
+        cluster.start_executor(lost)?;
+        cluster.wait_executors_ready().await?;
+        wide.check_evicted(&cluster, &client).await?;
+    }
+    wait_whole(&client).await?;
+    wide.change(&client, &[Values]).await?;
+
+    // The follower has to take over the compacted files.
+    wide.thin_out(&client).await?;
+    wide.change_by_key(&cluster, &client).await?;
+    let lost = primary_number(&cluster, &client, 3).await?;
+    lose(&mut cluster, lost)?;
+    wide.check_all(&client).await.context("after a compaction")?;
+    cluster.stop().await
 }
 
 #[test]
