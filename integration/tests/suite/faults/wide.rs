@@ -262,13 +262,14 @@ impl Wide {
         Ok(added < write.rows / 4 || added > write.rows * 5 / 4)
     }
 
-    /// Updates and deletes rows by key, and fails unless both take the short path.
+    /// Updates and deletes rows by key, and fails unless both take the short path or files are evicted.
     pub(crate) async fn change_by_key(&mut self, cluster: &Processes, client: &Client) -> Result<()> {
         let before = cluster.scheduler_metrics(BY_KEY).await?;
         for _ in 0..TRIES {
             self.change(client, &[Change::UpdateByKey, Change::DeleteByKey]).await?;
             let after = cluster.scheduler_metrics(BY_KEY).await?;
-            if after[0] > before[0] && after[1] > before[1] {
+            // The short path needs the key index, which is built from local files.
+            if self.files == Files::Evicted || (after[0] > before[0] && after[1] > before[1]) {
                 return Ok(());
             }
             // A new owner may still be reading its keys.
