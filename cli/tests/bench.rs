@@ -115,7 +115,16 @@ mod store {
         /// At this scale no file is large enough to be read from the store, so owners send all.
         #[test]
         fn tpch_is_measured_with_a_lost_disk_and_a_join() {
-            let names = ["imports", "TPC-H, first", "TPC-H", "a lost disk", "filling", "an executor joins", "p95"];
+            let names = [
+                "imports",
+                "TPC-H, first",
+                "TPC-H",
+                "a lost disk",
+                "until all keys",
+                "filling",
+                "an executor joins",
+                "p95",
+            ];
             ratios("tpch --scale 0.001", names);
         }
 
