@@ -135,6 +135,8 @@ pub struct StatementContext {
     is_reserved: bool,
     /// The statement at hand changes no table, so it may run on a compute group.
     only_reads: bool,
+    /// The statement at hand copies a table or checks a constraint, so it must see every row and column.
+    pub(crate) bypasses_policies: bool,
 }
 
 impl Deref for StatementContext {
@@ -222,6 +224,7 @@ impl Engine {
             caller: None,
             is_reserved: false,
             only_reads: false,
+            bypasses_policies: false,
         }
     }
 
@@ -403,6 +406,11 @@ impl StatementContext {
     /// The same, for a statement that has reserved its tables.
     pub(crate) fn under_reservation(&self) -> Self {
         Self { is_reserved: true, ..self.clone() }
+    }
+
+    /// The same without row policies and column grants, for copies and constraint checks. The client must not get its rows.
+    pub(crate) fn bypassing_policies(&self) -> Self {
+        Self { bypasses_policies: true, ..self.clone() }
     }
 
     /// The same, for a statement that only reads, or for one that does not.
