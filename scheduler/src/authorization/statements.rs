@@ -26,6 +26,7 @@ use crate::{
         catalog::CatalogStatement,
         dml::{Change, insert::updates_rows},
         functions::FunctionStatement,
+        indexes::IndexStatement,
         materialized::Materialized,
         statement::Statement,
         workload_classes,
@@ -50,13 +51,13 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::DropTable { names, .. } => {
             names.iter().map(|name| on(Privilege::Drop, name)).collect::<Result<_>>()?
         }
-        Statement::AlterTable(alter) => match (alter.target(state)?, alter.new_name()) {
-            (Some(name), Some(to)) => to_rename(&name, &object_name(to)?),
-            (Some(name), None) if alter.adds_constraint() => {
-                vec![Need::Table(Privilege::Alter, name.clone()), Need::Table(Privilege::Select, name)]
+        Statement::AlterTable(alter) => match (alter.index(), alter.new_name()) {
+            (Some(statement), _) => of_index(statement, state)?,
+            (None, Some(to)) => to_rename(&alter.target()?, &object_name(to)?),
+            (None, None) if alter.adds_constraint() => {
+                vec![Need::Table(Privilege::Alter, alter.target()?), Need::Table(Privilege::Select, alter.target()?)]
             }
-            (Some(name), None) => vec![Need::Table(Privilege::Alter, name)],
-            (None, _) => vec![Need::Role(Role::Write, "an index that does not exist")],
+            (None, None) => vec![Need::Table(Privilege::Alter, alter.target()?)],
         },
         Statement::Optimize { name } | Statement::Analyze { name: Some(name) } => vec![on(Privilege::Alter, name)?],
         Statement::DiscardPending(name) => vec![on(Privilege::Alter, name)?, on(Privilege::Delete, name)?],
@@ -71,6 +72,18 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         // The registry lets users kill only their own statements.
         Statement::Setting(_) | Statement::Kill(_) => Vec::new(),
     })
+}
+
+fn of_index(statement: &IndexStatement, state: &ClusterState) -> Result<Vec<Need>> {
+    let mut needs = Vec::new();
+    for table in statement.targets(state)? {
+        needs.push(Need::Table(Privilege::Alter, table.clone()));
+        needs.extend(statement.reads_rows().then_some(Need::Table(Privilege::Select, table)));
+    }
+    if needs.is_empty() {
+        needs.push(Need::Role(Role::Write, "an index that does not exist"));
+    }
+    Ok(needs)
 }
 
 /// The event under which a statement is audited, if it is.

@@ -1,4 +1,4 @@
-//! `ALTER TABLE`, `CREATE INDEX` and `DROP INDEX`. Each is one entry of the log and rewrites no row, except for a new
+//! `ALTER TABLE`. Each change is one entry of the log and rewrites no row, except for a new
 //! constraint, a new column whose values differ by row, `CLUSTER BY` and `PARTITION BY`.
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use ancho_common::{
     error::{Error, ErrorKind, Refinement, Result},
     partition::Partitioner,
     sql_text::Text,
-    table_options::{Alter, INDEXES, OptionSpec, TableOptions, check_table_option, index_list},
+    table_options::{Alter, OptionSpec, check_table_option},
 };
 use ancho_control::state::{ClusterState, Command, ObjectChange, Table, TableName, alter::adjusted, definitions::Step};
 use ancho_frontend::caller::Caller;
@@ -29,11 +29,12 @@ use super::{
     cluster_by::cluster_by,
     constraints::{
         alter::{Edit, column_command},
-        declare::{Declared, Rule, plain_columns},
+        declare::{Declared, plain_columns},
         identity::{self, Alteration},
         options,
     },
     ddl,
+    indexes::IndexStatement,
     partition_by::PartitionBy,
     positions,
 };
@@ -42,7 +43,6 @@ use crate::{context::StatementContext, files::planned_column, write::routes};
 /// An `ALTER TABLE` of one operation.
 #[derive(Debug, Clone)]
 pub struct AlterTable {
-    /// The table, or for `DROP INDEX` the index.
     name: ObjectName,
     /// A missing table is fine.
     if_exists: bool,
@@ -72,18 +72,14 @@ enum Operation {
     SetOptions(Vec<SqlOption>),
     ClusterBy(Vec<ast::Expr>),
     PartitionBy(PartitionBy),
-    AddIndex(Vec<String>),
+    /// A statement about indexes, which `indexes` runs. Released programs know those as an [`AlterTable`].
+    Index(Box<IndexStatement>),
     /// A change of defaults, constraints or index names in one step.
     Edit(Edit),
     AddConstraint(Declared),
     SetNotNull(String),
     AddPrimaryKey(Vec<String>),
     AddForeignKey(Box<ast::ForeignKeyConstraint>),
-    AddUniqueIndex {
-        constraint: Declared,
-        /// An index of that name is fine and stays.
-        if_not_exists: bool,
-    },
 }
 
 impl AlterTable {
@@ -126,43 +122,17 @@ impl AlterTable {
     /// # Errors
     /// `Unsupported`, saying what is supported instead.
     pub fn create_index(index: ast::CreateIndex) -> Result<Self> {
-        let supported =
-            "write CREATE [UNIQUE] INDEX [name] ON t (a, b): an index is over columns and finds exact values";
-        // Where a clause has no span, the table's name stands for it.
-        let table = index.table_name.span();
-        let refused = |what: &str, span| Err(Error::unsupported(format!("{what}; {supported}")).at(span).at(table));
-        let plain =
-            index.using.is_none() && index.include.is_empty() && index.predicate.is_none() && index.with.is_empty();
-        let options = index.index_options.is_empty() && index.alter_options.is_empty();
-        if !plain || !options || index.nulls_distinct == Some(false) || index.concurrently {
-            let clause = index.with.iter().chain(&index.predicate).map(Spanned::span);
-            let span = index.include.iter().map(|column| column.span).chain(clause).next();
-            return refused("this form of CREATE INDEX is not supported", span.unwrap_or(table));
-        }
-        let Some(columns) = plain_columns(&index.columns) else {
-            let key = index.columns.iter().find(|&key| plain_columns(std::slice::from_ref(key)).is_none());
-            return refused(
-                "an index is over columns, without an order",
-                key.map_or(table, |key| key.column.expr.span()),
-            );
-        };
-        let name = match index.name.as_ref().map(|name| name.0.as_slice()) {
-            None | Some([]) => None,
-            Some([only]) => only.as_ident().map(folded),
-            Some([.., last]) => {
-                return refused("an index is in the schema of its table, so its name has none", last.span());
-            }
-        };
-        let if_not_exists = index.if_not_exists;
-        let operation = match name {
-            name if index.unique => {
-                Operation::AddUniqueIndex { constraint: Declared { name, rule: Rule::Unique(columns) }, if_not_exists }
-            }
-            Some(name) => Operation::Edit(Edit::AddIndex { name, columns, if_not_exists }),
-            None => Operation::AddIndex(columns),
-        };
-        let columns = positions::names(index.columns.iter().map(|key| &key.column.expr));
-        Ok(Self { name: index.table_name, if_exists: false, operation, columns })
+        IndexStatement::create(index).map(Self::of_index)
+    }
+
+    pub(super) fn of_index(statement: IndexStatement) -> Self {
+        let operation = Operation::Index(Box::new(statement));
+        Self { name: ObjectName(Vec::new()), if_exists: false, operation, columns: Vec::new() }
+    }
+
+    /// The statement about indexes that it stands for. No other method but `run` applies to one.
+    pub(crate) fn index(&self) -> Option<&IndexStatement> {
+        if let Operation::Index(statement) = &self.operation { Some(statement) } else { None }
     }
 
     /// The forms with `PARTITION BY`, which sqlparser does not read.
@@ -170,15 +140,6 @@ impl AlterTable {
         let Some((mut name, if_exists, change)) = PartitionBy::parse(text)? else { return Ok(None) };
         names.existing(&mut name)?;
         Ok(Some(Self { name, if_exists, operation: Operation::PartitionBy(change), columns: Vec::new() }))
-    }
-
-    /// `DROP INDEX`.
-    pub(super) fn drop_index(names: Vec<ObjectName>, if_exists: bool) -> Result<Self> {
-        let Ok([name]) = <[ObjectName; 1]>::try_from(names) else {
-            return Err(Error::unsupported("DROP INDEX takes one index at a time"));
-        };
-        let operation = Operation::Edit(Edit::DropIndex(object_name(&name)?.table));
-        Ok(Self { name, if_exists, operation, columns: Vec::new() })
     }
 
     /// Its error at a column that the table lacks in `state`, or that it names twice.
@@ -190,26 +151,16 @@ impl AlterTable {
         }
     }
 
-    /// The name of the table that it changes; none if it drops an index that does not exist.
-    pub(crate) fn target(&self, state: &ClusterState) -> Result<Option<TableName>> {
-        let name = object_name(&self.name)?;
-        Ok(match self.operation {
-            Operation::Edit(Edit::DropIndex(_)) => {
-                state.table_of_index(&name.schema, &name.table).map(|table| table.name.clone())
-            }
-            _ => Some(name),
-        })
+    /// The name of the table that it changes.
+    pub(crate) fn target(&self) -> Result<TableName> {
+        object_name(&self.name)
     }
 
     /// The table that it changes; none if that is missing and may be.
     fn table<'a>(&self, state: &'a ClusterState) -> Result<Option<&'a Arc<Table>>> {
-        let target = self.target(state)?;
-        match target.as_ref().and_then(|name| state.table(name)) {
-            None if !self.if_exists => {
-                let kind = if target.is_some() { "table" } else { "index" };
-                let error = Error::not_found(format!("{kind} {} does not exist", object_name(&self.name)?));
-                Err(if target.is_some() { error } else { error.in_postgresql(Refinement::UnknownObject) })
-            }
+        let name = self.target()?;
+        match state.table(&name) {
+            None if !self.if_exists => Err(Error::not_found(format!("table {name} does not exist"))),
             table => Ok(table),
         }
     }
@@ -217,10 +168,7 @@ impl AlterTable {
     /// Whether it adds a `CHECK` or `UNIQUE` constraint or a generated column, whose errors reveal stored values.
     pub(crate) fn adds_constraint(&self) -> bool {
         match &self.operation {
-            Operation::AddConstraint(_)
-            | Operation::AddUniqueIndex { .. }
-            | Operation::SetNotNull(_)
-            | Operation::AddPrimaryKey(_) => true,
+            Operation::AddConstraint(_) | Operation::SetNotNull(_) | Operation::AddPrimaryKey(_) => true,
             // The keys of partitions are stored values too.
             Operation::PartitionBy(PartitionBy::Set(_)) => true,
             Operation::AddColumn { column, .. } => column.options.iter().any(|option| {
@@ -245,6 +193,9 @@ impl AlterTable {
     /// # Errors
     /// `NotFound`, `AlreadyExists` or `Invalid`, naming table and column; `Unavailable` while a partition has no serving owner.
     pub async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
+        if let Some(statement) = self.index() {
+            return statement.run(engine, caller).boxed().await;
+        }
         if let Operation::RenameTable(to) = &self.operation {
             let (name, to) = (object_name(&self.name)?, object_name(to)?);
             let if_exists = self.if_exists;
@@ -266,16 +217,7 @@ impl AlterTable {
         engine
             .write_attempts(|state, attempt| async move {
                 let command = match self.table(&state)? {
-                    Some(table) => match &self.operation {
-                        // Only an index with a name can be deferred to the commit, or kept by refreshes.
-                        Operation::AddIndex(columns)
-                            if engine.transaction().is_some() || table.is_materialized_view() =>
-                        {
-                            let edit = Edit::named_index(&state, table, columns);
-                            Box::pin(edit.command(attempt.session(), &state, table)).await?
-                        }
-                        _ => self.command(attempt.session(), &state, table).await?,
-                    },
+                    Some(table) => self.command(attempt.session(), &state, table).await?,
                     None => None,
                 };
                 match command {
@@ -288,14 +230,8 @@ impl AlterTable {
 
     /// Of a materialized view, only the indexes can change.
     fn check_for_view(&self, state: &ClusterState) -> Result<()> {
-        let is_of_index = matches!(
-            self.operation,
-            Operation::AddIndex(_)
-                | Operation::AddUniqueIndex { .. }
-                | Operation::Edit(Edit::AddIndex { .. } | Edit::DropIndex(_))
-        );
-        match self.target(state)? {
-            Some(name) if !is_of_index && state.is_materialized_view(&name) => {
+        match self.target()? {
+            name if state.is_materialized_view(&name) => {
                 let text = format!("{name} is a materialized view; change it with CREATE OR REPLACE MATERIALIZED VIEW");
                 Err(Error::unsupported(text).in_postgresql(Refinement::WrongObjectType))
             }
@@ -339,12 +275,6 @@ impl AlterTable {
             Operation::AddConstraint(constraint) => {
                 Box::pin(engine.add_constraint(table.id, constraint, false)).await?
             }
-            Operation::AddUniqueIndex { constraint, if_not_exists } => {
-                let existing = constraint.name.as_ref().and_then(|name| state.table_of_index(&table.name.schema, name));
-                if existing.is_none() || !if_not_exists {
-                    Box::pin(engine.add_constraint(table.id, constraint, true)).await?;
-                }
-            }
             Operation::AddColumn { column, if_not_exists } => {
                 if Box::pin(engine.add_column((table.id, &table.name), column, *if_not_exists, caller)).await? {
                     return Ok(0);
@@ -370,7 +300,6 @@ impl AlterTable {
             Operation::SetOptions(options) => {
                 return positions::checked(options, Spanned::span, |some| set_options(session, table, some));
             }
-            Operation::AddIndex(columns) => return add_index(table, columns),
             Operation::DropColumn { name, if_exists } => {
                 if *if_exists && !exists(name) {
                     return Ok(None);
@@ -396,7 +325,6 @@ impl Operation {
         matches!(
             self,
             Self::AddConstraint(_)
-                | Self::AddUniqueIndex { .. }
                 | Self::SetNotNull(_)
                 | Self::ClusterBy(_)
                 | Self::PartitionBy(_)
@@ -529,26 +457,6 @@ fn set_options(session: &SessionState, table: &Table, options: &[SqlOption]) -> 
     adjusted(table, params, None)
 }
 
-fn add_index(table: &Table, columns: &[String]) -> Result<Option<Command>> {
-    if table.dataset.is_some() {
-        return Err(Error::unsupported(format!(
-            "the indexes of table {} are those of its spec; apply that",
-            table.name
-        )));
-    }
-    let mut indexes = TableOptions::parse(&table.params).indexes;
-    if indexes.iter().any(|known| known == columns) {
-        let text = format!("table {} has an index over ({}) already", table.name, columns.join(", "));
-        return Err(Error::already_exists(text));
-    }
-    indexes.push(columns.to_vec());
-    let mut params = table.params.clone();
-    let list = index_list(&indexes);
-    check_table_option(INDEXES, &list).map_err(Error::invalid)?;
-    params.insert(INDEXES.to_owned(), list);
-    adjusted(table, params, None)
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::statement::Statement;
@@ -566,11 +474,6 @@ mod tests {
             "alter table t alter column a type bigint",
             "alter table t alter column a set data type bigint",
             "alter table t set (sort_columns = 'a', cayenne_compaction_max_levels = 2)",
-            "create index on t (a)",
-            "create index on t (a, \"B\")",
-            "create index if not exists i on t (a)",
-            "create unique index on t (a)",
-            "drop index if exists i",
             "alter table t alter column a set default 1",
             "alter table t alter a drop default",
             "alter table t add constraint c check (a > 0)",
@@ -587,13 +490,8 @@ mod tests {
             "alter table t alter column a type bigint using a + 1",
             "alter table t add primary key (a) deferrable",
             "alter table t add column c int first",
-            "create index s.i on t (a)",
-            "drop index i, j",
             "alter table t add unique nulls not distinct (a)",
             "alter table t add check (a > 0) not valid",
-            "create index on t (a desc)",
-            "create index on t (a + 1)",
-            "create index on t using hash (a)",
         ] {
             assert!(Statement::parse(sql).is_err(), "{sql}");
         }

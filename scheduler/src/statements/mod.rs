@@ -15,6 +15,7 @@ pub mod dml;
 pub(crate) mod explain;
 pub(crate) mod functions;
 pub(crate) mod grants;
+pub(crate) mod indexes;
 pub(crate) mod ingest;
 mod inspect;
 mod kill;

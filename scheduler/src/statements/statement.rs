@@ -30,6 +30,7 @@ use super::{
     dml::{self, Change},
     functions::{FunctionStatement, parse as functions},
     grants::{GrantStatement, show_grants},
+    indexes::IndexStatement,
     inspect,
     materialized::Materialized,
     settings::SettingStatement,
@@ -265,7 +266,7 @@ impl Statement {
             }
             Sql::CreateIndex(index) => Ok(Self::AlterTable(Box::new(AlterTable::create_index(index)?))),
             Sql::Drop { object_type: ast::ObjectType::Index, if_exists, names, table: None, .. } => {
-                Ok(Self::AlterTable(Box::new(AlterTable::drop_index(names, if_exists)?)))
+                Ok(Self::AlterTable(Box::new(AlterTable::of_index(IndexStatement::drop(names, if_exists)?))))
             }
             Sql::OptimizeTable {
                 name,
