@@ -137,6 +137,8 @@ pub struct StatementContext {
     only_reads: bool,
     /// The statement at hand copies a table or checks a constraint, so it must see every row and column.
     pub(crate) bypasses_policies: bool,
+    /// The statement at hand is planned but not run, so its functions have no side effects.
+    pub(crate) only_explains: bool,
 }
 
 impl Deref for StatementContext {
@@ -225,6 +227,7 @@ impl Engine {
             is_reserved: false,
             only_reads: false,
             bypasses_policies: false,
+            only_explains: false,
         }
     }
 
@@ -523,6 +526,7 @@ impl StatementContext {
         session.config_mut().set_extension(Arc::new(self.connection(Arc::clone(&settings))));
         SessionValues { user, schema, setting: Box::new(move |name| settings.get(name)) }.register(&mut session)?;
         self.register_set_config(&mut session)?;
+        self.register_effects(&mut session)?;
         if let Some(held) = &self.held {
             held.register(&mut session)?;
         }

@@ -36,7 +36,8 @@ impl StatementContext {
             ));
         }
         let started = Instant::now();
-        let context = self.only_reading(matches!(inner, Statement::Query(_)));
+        let mut context = self.only_reading(matches!(inner, Statement::Query(_))).into_owned();
+        context.only_explains = !analyze;
         let batch = context
             .attempts(|state, attempt| async move {
                 let Some(plan) = logical(&attempt, &state, inner, parameters).await? else {

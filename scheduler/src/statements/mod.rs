@@ -12,6 +12,7 @@ pub mod copy;
 pub mod ddl;
 mod discard;
 pub mod dml;
+pub(crate) mod effects;
 pub(crate) mod explain;
 pub(crate) mod functions;
 pub(crate) mod grants;

@@ -13,6 +13,8 @@ mod described;
 #[doc(hidden)]
 pub mod disks;
 mod dropped;
+#[doc(hidden)]
+pub mod effects;
 pub mod federation;
 pub mod files;
 #[doc(hidden)]

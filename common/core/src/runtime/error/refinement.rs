@@ -46,10 +46,12 @@ refinements! {
     ReadOnlyTransaction = "25006": "a write in a read-only transaction",
     NoTransaction = "25P01": "the statement needs a transaction",
     FailedTransaction = "25P02": "an earlier statement of the transaction failed; roll it back",
+    IdleInTransaction = "25P03": "the session was idle in a transaction for longer than `idle_in_transaction_session_timeout`",
     UnknownStatement = "26000": "unknown prepared statement",
     HasDependents = "2BP01": "other objects depend on it",
     UnknownSavepoint = "3B001": "unknown savepoint",
     UnknownSchema = "3F000": "unknown schema",
+    Deadlock = "40P01": "sessions waited for each other's locks; roll back and try again",
     UnknownObject = "42704": "unknown index, constraint, user, window or setting",
     DuplicateObject = "42710": "the name of a constraint or user is taken",
     DuplicateFunction = "42723": "the name of a function is taken",
@@ -64,6 +66,11 @@ refinements! {
     Windowing = "42P20": "a window function is misplaced",
     MemoryContention = "53200": "internal: other queries hold the memory; the scheduler runs the statement again, or reports 53000",
     NotPopulated = "55000": "a materialized view has not been refreshed since `WITH NO DATA`",
+    ReadOnlySetting = "55P02": "the setting cannot be changed",
+    LockNotAvailable = "55P03": "a lock was not granted with `NOWAIT`, or within `lock_timeout`",
+    Terminated = "57P01": "the session was ended by `pg_terminate_backend`, or has lost its locks",
+    IdleSession = "57P05": "the session was idle for longer than `idle_session_timeout`",
+    Raised = "P0001": "a `DO` block raised an exception",
 }
 
 impl From<Condition> for Refinement {

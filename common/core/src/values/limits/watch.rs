@@ -72,6 +72,14 @@ pub fn require_stack(bytes: usize) {
     });
 }
 
+/// Runs `wait`, which blocks the thread, without counting its time as planning.
+#[doc(hidden)]
+pub fn uncounted<T>(wait: impl FnOnce() -> T) -> T {
+    let (begun, outcome) = (Instant::now(), wait());
+    CURRENT.with_borrow_mut(|poll| poll.iter_mut().for_each(|poll| poll.started += begun.elapsed()));
+    outcome
+}
+
 /// Fails if planning is to end. Outside of a watch it never does.
 ///
 /// # Errors

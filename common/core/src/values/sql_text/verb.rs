@@ -83,6 +83,8 @@ statements! {
     Grant, Control, "GRANT";
     Revoke, Control, "REVOKE";
     Kill, Control, "KILL", "QUERY 'id', with a query_id of system.queries";
+    Lock, Control, "LOCK", "[TABLE] [ONLY] table, … [IN mode MODE] [NOWAIT]";
+    Do, Command, "DO", "[LANGUAGE plpgsql] $$ BEGIN statement; … END $$";
     CreateUser, Users, "CREATE USER", "[IF NOT EXISTS] name [PASSWORD 'text'] [ROLE read | write | admin | none]";
     AlterUser, Users, "ALTER USER", "name [PASSWORD 'text' | NULL] [ROLE read | write | admin | none]";
     DropUser, Users, "DROP USER", "[IF EXISTS] name";

@@ -76,9 +76,13 @@ pub(super) fn is_scan(scan: &TableScan) -> bool {
     CatalogTable::of(scan).is_some()
 }
 
-/// Whether it calls a function of this catalog, which holds for one user and state, and which executors lack.
+/// Whether it calls a function of this catalog or one with side effects. They hold for one statement, and executors lack them.
 pub(crate) fn is_call(expr: &Expr) -> bool {
-    matches!(expr, Expr::ScalarFunction(call) if call.func.inner().is::<CatalogFunction>())
+    matches!(expr, Expr::ScalarFunction(call) if is_local(&call.func))
+}
+
+fn is_local(function: &datafusion::logical_expr::ScalarUDF) -> bool {
+    function.inner().is::<CatalogFunction>() || super::effects::is_effect(function)
 }
 
 pub(crate) fn has_call(expr: &Expr) -> bool {
@@ -86,7 +90,7 @@ pub(crate) fn has_call(expr: &Expr) -> bool {
 }
 
 pub(crate) fn is_physical_call(expr: &dyn PhysicalExpr) -> bool {
-    expr.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| call.fun().inner().is::<CatalogFunction>())
+    expr.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| is_local(call.fun()))
 }
 
 /// As [`time_travel::plan`], with this catalog if the statement needs it.
