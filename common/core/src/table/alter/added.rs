@@ -112,12 +112,13 @@ pub fn is_working_name(name: &str) -> bool {
     digits.is_some_and(|digits| digits.len() == 32 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
 }
 
-/// The columns that clients see. A working column is the last, so the others keep their positions.
+/// The columns that clients see. Working columns are the last, so the others keep their positions.
 #[must_use]
 pub fn visible(schema: &SchemaRef) -> SchemaRef {
-    match schema.fields().split_last() {
-        Some((last, others)) if !others.is_empty() && is_working_name(last.name()) => {
-            Arc::new(Schema::new_with_metadata(others.to_vec(), schema.metadata().clone()))
+    let fields = schema.fields();
+    match fields.iter().rposition(|field| !is_working_name(field.name())) {
+        Some(last) if last + 1 < fields.len() => {
+            Arc::new(Schema::new_with_metadata(fields[..=last].to_vec(), schema.metadata().clone()))
         }
         _ => Arc::clone(schema),
     }
