@@ -608,11 +608,11 @@ impl StatementContext {
         until_served(&self.node, self.patience.partition_wait, Some(reruns), |state, retry| {
             let state = self.seen(state);
             let attempt = self.attempt_with(&state, retry.options, Arc::clone(&files));
-            if retry.prefers_store()
+            if let Some(refusal) = retry.refusal()
                 && let Ok(attempt) = &attempt
             {
                 let newest = self.within.is_some().then(|| self.node.state());
-                PastTables::prefer(attempt.session(), Refusal { is_final: retry.requires_store(), newest });
+                PastTables::prefer_after(attempt.session(), Refusal { newest, ..refusal });
             }
             let work = &work;
             // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.

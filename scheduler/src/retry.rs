@@ -3,7 +3,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 
 use ancho_common::error::{Condition, Error, ErrorKind, Refinement, Result};
 use ancho_control::{raft::RaftNode, state::ClusterState};
-use ancho_planner::{options::PlanOptions, refusal::PlanResult};
+use ancho_planner::{catalog::past::Refusal, options::PlanOptions, refusal::PlanResult};
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use futures::FutureExt;
 use tokio::time::Instant;
@@ -27,15 +27,10 @@ pub(crate) struct Retry {
 }
 
 impl Retry {
-    /// Whether to read former versions from the object store. The cluster state does not tell that an owner has lost
-    /// them, by restoring a partition or by freeing a full disk. A single refusal is usual during a move.
-    pub(crate) fn prefers_store(self) -> bool {
-        self.stale_routes > 1
-    }
-
-    /// Whether owners have refused for longer than a move explains, so that a version which the store lacks is gone.
-    pub(crate) fn requires_store(self) -> bool {
-        self.stale_routes > 12
+    /// Set if the next attempt should read former versions from the object store. The cluster state does not tell that
+    /// an owner has lost them, by restoring a partition or by freeing a full disk. A single refusal is usual during a move.
+    pub(crate) fn refusal(self) -> Option<Refusal> {
+        (self.stale_routes > 1).then_some(Refusal { is_final: self.stale_routes > 12, newest: None })
     }
 }
 

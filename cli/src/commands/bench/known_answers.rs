@@ -23,13 +23,16 @@ pub(super) struct Load {
     pub(super) queries: Vec<Known>,
     /// Reads a column of every partition of every table.
     pub(super) everything: Known,
-    /// Reads a few rows of every partition of every table.
-    pub(super) first_keys: Known,
 }
 
 impl Known {
     async fn ask(judge: &mut dyn SqlEngine, sql: String, options: DiffOptions) -> anyhow::Result<Self> {
         Ok(Self { rows: RowSet::from_batches(&judge.run(&sql).await?)?, sql, options })
+    }
+
+    /// Reads a few rows of every table, spread over its hash buckets.
+    pub(super) async fn first_keys(judge: &mut dyn SqlEngine) -> anyhow::Result<Self> {
+        Self::ask(judge, key_sums(Some(FIRST_KEYS)), DiffOptions::default()).await
     }
 
     /// Fails if the query does, or gives other rows.
@@ -56,8 +59,7 @@ impl Load {
             queries.push(Known::ask(judge, query.sql.to_owned(), query.diff_options()).await?);
         }
         let everything = Known::ask(judge, key_sums(None), DiffOptions::default()).await?;
-        let first_keys = Known::ask(judge, key_sums(Some(FIRST_KEYS)), DiffOptions::default()).await?;
-        Ok(Self { queries, everything, first_keys })
+        Ok(Self { queries, everything })
     }
 
     /// Runs whole rounds [`beside`] `work`, and returns the times of the queries. A wrong answer is a failure.

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 /// Rows with 16 KiB of padding each. In three partitions, they make files of about 1.6 MiB.
 pub(crate) const PADDED_ROWS: i64 = 600;
 /// No cache in memory hides that a file is evicted.
-pub(super) const SMALL_CACHE: &str = "--disk-cache 1MiB --segment-cache 0";
+pub(crate) const SMALL_CACHE: &str = "--disk-cache 1MiB --segment-cache 0";
 const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Where the data files of a suite's tables are.
@@ -32,7 +32,7 @@ impl Files {
     }
 
     /// Starts the cluster. Evicted files go to a store in the returned folder.
-    pub(super) async fn start(self, builder: ProcessBuilder) -> anyhow::Result<(Processes, TempDir)> {
+    pub(crate) async fn start(self, builder: ProcessBuilder) -> anyhow::Result<(Processes, TempDir)> {
         let (cluster, store) = (self.configure(builder).start().await?, tempfile::tempdir()?);
         if self == Self::Evicted {
             store_in(&cluster.client(0)?, store.path()).await?;
@@ -50,10 +50,13 @@ pub(crate) async fn store_in(client: &Client, folder: &Path) -> anyhow::Result<(
 /// The statement that inserts the padded rows. `values` are expressions of their number `n`, for the columns before `padding`.
 /// A padding begins with the digest of its rest.
 pub(crate) fn insert_padded(table: &str, values: &str) -> String {
-    let parts = format!("range({})", PADDED_ROWS * 512);
-    let noise =
-        format!("SELECT value / 512 AS n, string_agg(md5(CAST(value AS VARCHAR)), '') AS s FROM {parts} GROUP BY 1");
-    format!("INSERT INTO {table} SELECT {values}, md5(s) || s FROM ({noise})")
+    format!("INSERT INTO {table} SELECT {values}, md5(s) || s FROM ({})", noise(PADDED_ROWS, 512))
+}
+
+/// A query of rows with their number `n` and a string `s` of so many digests, which does not compress well.
+fn noise(rows: i64, digests: i64) -> String {
+    let all = rows * digests;
+    format!("SELECT value / {digests} AS n, string_agg(md5(CAST(value AS VARCHAR)), '') AS s FROM range({all}) GROUP BY 1")
 }
 
 /// Adds the column `padding` and the padded rows to a table of three partitions, and waits for their eviction.
@@ -69,10 +72,9 @@ pub(super) async fn widen(client: &Client, key: &str, keys: i64) -> anyhow::Resu
     let partitions = client.query("SELECT count(*) FROM system.partitions WHERE table_name = 't'").await?;
     let parts = 200_000 * single_integer(&partitions)? / keys + 1;
     let merge = format!(
-        "MERGE INTO t USING (SELECT value / {parts} AS n, string_agg(md5(CAST(value AS VARCHAR)), '') AS s \
-         FROM range({}) GROUP BY 1) AS noise ON t.{key} = noise.n \
+        "MERGE INTO t USING ({}) AS noise ON t.{key} = noise.n \
          WHEN MATCHED THEN UPDATE SET padding = md5(noise.s) || noise.s",
-        keys * parts
+        noise(keys, parts)
     );
     for sql in ["ALTER TABLE t ADD COLUMN IF NOT EXISTS padding VARCHAR", merge.as_str(), "OPTIMIZE TABLE t"] {
         client.update(sql).await?;

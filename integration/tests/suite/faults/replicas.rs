@@ -7,7 +7,7 @@ use anyhow::ensure;
 
 use super::{
     check_on_short_paths, cluster_of, delete,
-    evicted::{Files, store_in},
+    evicted::Files,
     ledger::Ledger,
     lose, spoil_files, wait_whole,
 };
@@ -19,12 +19,8 @@ fn disks_are_lost_one_after_the_other_and_no_statement_fails() {
 
 async fn lose_disks(files: Files) -> anyhow::Result<()> {
     let _turn = turns::shared().await?;
-    let store = tempfile::tempdir()?;
-    let mut cluster = files.configure(cluster_of(3)).start().await?;
+    let (mut cluster, _store) = files.start(cluster_of(3)).await?;
     let clients = [cluster.client(0)?];
-    if files == Files::Evicted {
-        store_in(&clients[0], store.path()).await?;
-    }
     let mut keyed = Ledger::start_with(files, &clients, "keyed", "PRIMARY KEY", "replicas = 2", false).await?;
     let mut plain = Ledger::start_with(files, &clients, "plain", "", "replicas = 2", false).await?;
     keyed.advance(6).await?;

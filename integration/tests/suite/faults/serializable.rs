@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     cluster_of,
-    evicted::{Files, PADDED_ROWS, check_padding, pad, store_in},
+    evicted::{Files, PADDED_ROWS, check_padding, pad},
     wait_whole,
 };
 use crate::transactions::random::Workload;
@@ -115,13 +115,9 @@ fn histories_have_no_dependency_cycle() {
 
 async fn check_history(files: Files) -> anyhow::Result<()> {
     let _turn = turns::alone().await?;
-    let store = tempfile::tempdir()?;
-    let mut cluster = files.configure(cluster_of(3)).schedulers(3).start().await?;
+    let (mut cluster, _store) = files.start(cluster_of(3).schedulers(3)).await?;
     let clients = (0..3).map(|n| cluster.client(n)).collect::<anyhow::Result<Vec<_>>>()?;
     let layout = "WITH (replicas = 2) PARTITION BY (bucket(3, k))";
-    if files == Files::Evicted {
-        store_in(&clients[0], store.path()).await?;
-    }
     let (workload, mut created) = Workload::create(&clients[0], "t", "PRIMARY KEY", layout).await?;
     if files == Files::Evicted {
         pad(&clients[0], "t", &format!("1000000 + n, CASE WHEN n < {CONTENDED} THEN n % 4 ELSE 99 END, 1")).await?;

@@ -15,6 +15,7 @@ use ancho_integration::{
 use anyhow::{Context, ensure};
 
 use super::{Damage, PATIENCE, ancho, damage, files, number};
+use crate::faults::evicted::SMALL_CACHE;
 
 const SCANS: &str = "ancho_executor_scans_total";
 const LOOKUPS: &str = "ancho_executor_lookups_total";
@@ -269,7 +270,7 @@ mod full {
             let builder = ProcessBuilder::default().executors(1).scheduler_flags("--spool-size 0");
             let mut cluster = builder.partition_wait(PATIENCE).start().await?;
             let owners = cluster.client(0)?;
-            let group = join(&mut cluster, 1, "--disk-cache 1MiB --segment-cache 0").await?;
+            let group = join(&mut cluster, 1, SMALL_CACHE).await?;
             owners.apply(&format!("runtime: {{state: {{location: 'file://{}'}}}}", store.path().display())).await?;
             owners.update("CREATE TABLE t (k BIGINT, s VARCHAR) PARTITION BY (bucket(6, k))").await?;
             owners.update(&format!("INSERT INTO t SELECT value, {} FROM range(30000)", long_text())).await?;

@@ -15,6 +15,7 @@ use ancho_integration::{
 use anyhow::{Context, ensure};
 
 use super::{Damage, PATIENCE, ancho, contents, damage, files, number, wipe};
+use crate::faults::evicted::SMALL_CACHE;
 
 const STORE_ONLY: &str = "ancho_store_only_bytes";
 const FROM_STORE: &str = "ancho_executor_restored_bytes_total";
@@ -144,7 +145,7 @@ fn one_key_of_the_past_and_undrop_download_little() {
     run(async {
         let _turn = turns::shared().await?;
         let store = tempfile::tempdir()?;
-        let builder = ProcessBuilder::default().executors(1).executor_flags("--disk-cache 1MiB --segment-cache 0");
+        let builder = ProcessBuilder::default().executors(1).executor_flags(SMALL_CACHE);
         let (cluster, client) = start(builder, &in_folder(store.path())).await?;
         let rows = load(&client, "t", 2, "").await?;
         client.update("CREATE SNAPSHOT OF t").await?;
@@ -205,7 +206,7 @@ mod full {
         run(async {
             let _turn = turns::shared().await?;
             let store = tempfile::tempdir()?;
-            let builder = ProcessBuilder::default().executors(2).executor_flags("--disk-cache 1MiB --segment-cache 0");
+            let builder = ProcessBuilder::default().executors(2).executor_flags(SMALL_CACHE);
             let (cluster, client) = start(builder, &in_folder(store.path())).await?;
             load(&client, "t", 2, " WITH (replicas = 2)").await?;
             wait_for_files(&cluster, 0, 0).await?;
@@ -260,7 +261,7 @@ mod full {
         run(async {
             let _turn = turns::shared().await?;
             let store = tempfile::tempdir()?;
-            let builder = ProcessBuilder::default().executors(2).executor_flags("--disk-cache 1MiB --segment-cache 0");
+            let builder = ProcessBuilder::default().executors(2).executor_flags(SMALL_CACHE);
             let (cluster, client) = start(builder, &in_folder(store.path())).await?;
             let cases = [
                 ("removed_1", 1, Damage::Removed),
@@ -303,7 +304,7 @@ mod full {
             let server = S3Server::start().await?;
             let proxy = StoreProxy::start(&server.address()).await?;
             let builder = ProcessBuilder::default().executors(1).s3(&server, &proxy.endpoint());
-            let builder = builder.executor_flags("--disk-cache 1MiB --segment-cache 0");
+            let builder = builder.executor_flags(SMALL_CACHE);
             let (cluster, client) = start(builder, &format!("s3://{}/state", S3Server::BUCKET)).await?;
             let evicted = load(&client, "evicted", 1, "").await?;
             let local = load(&client, "kept", 1, " WITH (durability = 'local')").await?;

@@ -259,17 +259,16 @@ fn in_turn<'a>(
     options: &MovingOptions,
     units: &BTreeMap<PartitionId, PartitionId>,
 ) -> Vec<(&'a PartitionId, &'a Move)> {
-    let rank = |id: PartitionId, known: &Move| usize::from(!is_urgent(state, id, known));
+    let ranked = |(id, known): (&'a PartitionId, &'a Move)| (id, known, usize::from(!is_urgent(state, *id, known)));
+    let mut moves: Vec<_> = state.moves.iter().map(ranked).collect();
     let mut waiting = [Lanes::new(options), Lanes::new(options)];
-    for (id, known) in state.moves.iter().filter(|(_, known)| known.phase == MovePhase::Waiting) {
-        waiting[rank(*id, known)].count(known, weight(state, *id));
+    for &(id, known, rank) in moves.iter().filter(|(_, known, _)| known.phase == MovePhase::Waiting) {
+        waiting[rank].count(known, weight(state, *id));
     }
-    let mut moves: Vec<_> = state.moves.iter().collect();
-    moves.sort_by_cached_key(|&(id, known)| {
-        let rank = rank(*id, known);
+    moves.sort_by_cached_key(|&(id, known, rank)| {
         (rank, !waiting[rank].is_bound_by_target(known), *units.get(id).unwrap_or(id))
     });
-    moves
+    moves.into_iter().map(|(id, known, _)| (id, known)).collect()
 }
 
 /// Whether a missing replica, a drain or a stop waits for a move. It gets its turn before those that only even out.

@@ -72,15 +72,26 @@ impl PastTables {
     }
 
     /// Has a session read from the store also those former versions that executors should still have.
-    pub fn prefer(session: &SessionState, refusal: Refusal) {
+    pub fn prefer(session: &SessionState) {
+        Self::prefer_after(session, Refusal { is_final: false, newest: None });
+    }
+
+    /// Like [`Self::prefer`], with what the owners' refusals have shown.
+    #[doc(hidden)]
+    pub fn prefer_after(session: &SessionState, refusal: Refusal) {
         if let Some(tables) = session.config().get_extension::<Self>() {
             tables.refusal.get_or_init(|| refusal);
         }
     }
 
-    /// What [`Self::prefer`] was given. A plan that was made without it would ask the same owners again.
+    /// What [`Self::prefer_after`] was given. A plan that was made without it would ask the same owners again.
     pub fn refusal(session: &dyn Session) -> Option<Refusal> {
         session.config().get_extension::<Self>()?.refusal.get().cloned()
+    }
+
+    /// The newest state, if owners have refused to read a transaction's snapshot.
+    pub(super) fn newest(&self) -> Option<&ClusterState> {
+        self.refusal.get()?.newest.as_deref()
     }
 
     /// The rows of exactly this version of a table, if its journals have it.

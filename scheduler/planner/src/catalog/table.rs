@@ -290,7 +290,7 @@ impl AnchoTable {
         filters: &[Expr],
     ) -> ancho_common::error::Result<Option<Arc<dyn TableProvider>>> {
         let Some(past) = session.config().get_extension::<PastTables>() else { return Ok(None) };
-        let Some(newest) = PastTables::refusal(session).and_then(|refusal| refusal.newest) else { return Ok(None) };
+        let Some(newest) = past.newest() else { return Ok(None) };
         let Some(topology) = session.config().get_extension::<Topology>() else { return Ok(None) };
         // This also records the read.
         let read = self.source((session, topology.as_ref()), projection, filters)?.partitions;
@@ -300,7 +300,7 @@ impl AnchoTable {
         let Some(moved) = moved.map(|scan| scan.partition) else { return Ok(None) };
         let is_changed = self.table.partitions.keys().any(|partition| topology.staged.contains_key(partition));
         let is_whole = session.config().get_extension::<OnlyPartitions>().is_none() && self.shown == self.schema;
-        let rows = if is_whole && !is_changed { past.rows_of(&newest, &self.table).await? } else { None };
+        let rows = if is_whole && !is_changed { past.rows_of(newest, &self.table).await? } else { None };
         match rows.filter(|rows| rows.schema() == self.schema) {
             Some(rows) => Ok(Some(rows)),
             None => Err(Error::conflict(format!(

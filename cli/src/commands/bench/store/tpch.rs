@@ -13,7 +13,7 @@ use super::{
     cluster::{Running, Store},
 };
 use crate::{
-    commands::bench::{cores, import::import, known_answers::Load, lose_executor, peers},
+    commands::bench::{cores, import::import, known_answers::{Known, Load}, lose_executor, peers},
     tpch::generate,
 };
 
@@ -24,23 +24,23 @@ const Q6: (usize, &str) = (5, "l_shipdate, l_discount, l_quantity, l_extendedpri
 /// Smaller tables have only files that never leave the disk.
 const MIN_EVICTED_BYTES: u64 = 4 << 20;
 
-async fn data_and_answers(setup: &Setup<'_>) -> anyhow::Result<(GeneratedData, Load)> {
+async fn data_and_answers(setup: &Setup<'_>) -> anyhow::Result<(GeneratedData, Load, Known)> {
     let scale = setup.args.scale;
     let data = generate(&setup.dir.join(format!("tpch-{scale}")), scale).await?;
     let suite = SuiteOptions::new(scale, cores());
-    let load = Load::judged_by(&mut peers::start_duckdb(&data.dataset(), &suite).await?).await?;
-    Ok((data, load))
+    let mut judge = peers::start_duckdb(&data.dataset(), &suite).await?;
+    Ok((data, Load::judged_by(&mut judge).await?, Known::first_keys(&mut judge).await?))
 }
 
 pub(super) async fn measure(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
-    let (data, load) = data_and_answers(setup).await?;
+    let (data, load, first_keys) = data_and_answers(setup).await?;
     let measure = async |cluster: &mut Running| {
         let compare =
             async |other: &mut Running| all_local(setup, [&mut *cluster, other], &data, &load, findings).await;
         setup
             .with_cluster(if setup.args.baseline.is_some() { Store::OfBaseline } else { Store::Without }, compare)
             .await?;
-        lose_disk(setup, cluster, &load, findings).await?;
+        lose_disk(setup, cluster, &load, &first_keys, findings).await?;
         join(setup, cluster, &load, findings).await
     };
     setup.with_cluster(Store::With, measure).await
@@ -99,12 +99,13 @@ async fn lose_disk(
     setup: &Setup<'_>,
     cluster: &mut Running,
     load: &Load,
+    first_keys: &Known,
     findings: &mut Findings,
 ) -> anyhow::Result<()> {
     let before = setup.proxy.traffic();
     let (lost, assigned) = fail_over(cluster).await?;
     let so_far = || (assigned.elapsed().as_secs_f64(), (setup.proxy.traffic() - before).downloaded as f64 / MB);
-    load.first_keys.check(&mut cluster.sql).await?;
+    first_keys.check(&mut cluster.sql).await?;
     let (served, _) = so_far();
     load.everything.check(&mut cluster.sql).await?;
     let (scanned, scanned_mb) = so_far();
@@ -135,7 +136,7 @@ async fn fail_over(cluster: &mut Running) -> anyhow::Result<(u64, Instant)> {
 
 /// The proxy cannot tell a query's reads from those that fill a disk, so the executors get no room to fill.
 pub(super) async fn first_query(setup: &Setup<'_>, findings: &mut Findings) -> anyhow::Result<()> {
-    let ((data, load), (number, columns)) = (data_and_answers(setup).await?, Q6);
+    let ((data, load, _), (number, columns)) = (data_and_answers(setup).await?, Q6);
     let measure = async |cluster: &mut Running| {
         cluster.sql.update(&create_table_sql(Table::Lineitem, 2)).await?;
         import(&setup.program, &cluster.url, &data.dir, Table::Lineitem.name(), &[]).await?;

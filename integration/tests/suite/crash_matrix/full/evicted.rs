@@ -1,6 +1,6 @@
 //! The kills at each step, with a store and a table whose large files are evicted.
 use super::*;
-use crate::faults::evicted::{Files, PADDED_ROWS, check_padding, insert_padded, store_in};
+use crate::faults::evicted::{Files, PADDED_ROWS, check_padding, insert_padded};
 
 /// The steps of an eviction.
 const EVICTION: [&str; 2] = ["RecordCold", "RemoveLocalCopy"];
@@ -9,11 +9,9 @@ const EVICTION: [&str; 2] = ["RecordCold", "RemoveLocalCopy"];
 fn killed_at_every_step_of_writes_and_of_an_eviction() {
     run(async {
         let _turn = turns::alone().await?;
-        let store = tempfile::tempdir()?;
         // The victim must keep its partitions, although the store has them.
-        let mut cluster = Files::Evicted.configure(nodes()).failover_after(Duration::from_secs(3600)).start().await?;
+        let (mut cluster, _store) = Files::Evicted.start(nodes().failover_after(Duration::from_secs(3600))).await?;
         let client = cluster.client(0)?;
-        store_in(&client, store.path()).await?;
         let mut load = Load::start(client.clone(), "evicted").await?;
         load.add_evicted_table().await?;
         for step in STEPS {

@@ -118,7 +118,7 @@ async fn history(seed: u64, key: &str, replicas: usize, faults: &[Fault]) -> any
     let (server, mut random) = (S3Server::start().await?, StdRng::seed_from_u64(seed));
     let proxy = StoreProxy::start(&server.address()).await?;
     let builder = ProcessBuilder::default().executors(replicas + 1).s3(&server, &proxy.endpoint());
-    let builder = builder.executor_flags("--disk-cache 1MiB --segment-cache 0").env("AWS_TIMEOUT", "5s");
+    let builder = builder.executor_flags(SMALL_CACHE).env("AWS_TIMEOUT", "5s");
     let (cluster, client) = start(builder, &format!("s3://{}/state", S3Server::BUCKET)).await?;
     let columns = format!("(k BIGINT {key}, v BIGINT, s VARCHAR)");
     client
