@@ -23,6 +23,7 @@
 #   make bench-dashboard  short queries against DuckDB, and beside other work       (SCALE=1 EXECUTORS=2 DASHBOARD_ARGS="--only import")
 #   make bench-aged       tables that are written to, against DuckDB                (EXECUTORS=2 AGED_ARGS="--only updates")
 #   make bench-store      lost disks, moves and commits with a slow object store    (SCALE=1 STORE_ARGS="--only commits")
+#   make bench-schema     changes of columns, and queries under a row policy        (EXECUTORS=2 SCHEMA_ARGS="--rows 1000000")
 #   make bench-storage    writes and size against DuckDB, and each storage feature  (SCALE=1 EXECUTORS=2 STORAGE_ARGS="--only peers")
 #   make docs     rewrite the generated parts of the manual
 #   make manual   build the manual as a site with search, and check its links       (MANUAL_DIR=/tmp/manual)
@@ -74,7 +75,7 @@ STORAGE_ARGS ?=
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-secure bench-refresh bench-short bench-dashboard bench-aged bench-store bench-storage check fmt lint lint-rust lint-python setup setup-tests
+.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-secure bench-refresh bench-short bench-dashboard bench-aged bench-store bench-schema bench-storage check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
@@ -218,6 +219,9 @@ bench-aged: release
 
 bench-store: release
 	@"$(CARGO_TARGET_DIR)/release/ancho" bench store --scale $(SCALE) $(STORE_ARGS)
+
+bench-schema: release
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench schema --executors $(EXECUTORS) $(SCHEMA_ARGS)
 
 bench-storage: release
 	@sh deploy/setup.sh postgres

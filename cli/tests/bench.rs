@@ -178,6 +178,20 @@ mod store {
     }
 }
 
+mod schema {
+    mod full {
+        use super::super::{aims, bench_with};
+
+        #[test]
+        fn schema_measures_every_target_with_right_answers() {
+            let dir = tempfile::tempdir().expect("a directory");
+            let (text, report) = bench_with(dir.path(), "schema --rows 2000 --repeat 1 --data-dir data");
+            assert!(text.ends_with("failures: 0\n"), "{text}");
+            assert_eq!(aims(&report), [&[1.1; 2][..], &[1.0; 17], &[1.3]].concat(), "{text}");
+        }
+    }
+}
+
 #[cfg(target_os = "linux")]
 mod conditions {
     mod full {

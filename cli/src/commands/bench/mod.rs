@@ -17,6 +17,7 @@ mod peers;
 mod recovery;
 mod refresh;
 mod scale_out;
+mod schema;
 mod secure_cost;
 mod settle;
 mod short;
@@ -91,6 +92,8 @@ pub(crate) enum AddedBenchmark {
     Aged(aged::Args),
     /// Lost disks, moves, commits, mirrors and undo with an S3 server behind a slow link
     Store(store::Args),
+    /// Changes of columns in transactions, conversions with USING, and queries under a row policy
+    Schema(schema::Args),
 }
 
 impl AddedBenchmark {
@@ -100,6 +103,7 @@ impl AddedBenchmark {
             Self::Dashboard(args) => Box::pin(dashboard::run(args)).await,
             Self::Aged(args) => Box::pin(aged::run(args)).await,
             Self::Store(args) => Box::pin(store::run(args)).await,
+            Self::Schema(args) => Box::pin(schema::run(args)).await,
         }
     }
 }
@@ -301,6 +305,11 @@ async fn with_processes<T>(
     let result = until_signal(measure(url, executor_dirs)).await;
     let stopped = stop_cluster(&cluster_dir, keep || result.is_err()).await;
     result.and_then(|measured| stopped.map(|()| measured))
+}
+
+/// Adds a figure that should be at most `target`.
+fn at_most(findings: &mut Findings, name: &str, unit: &'static str, figure: f64, target: f64) {
+    findings.cost(name, unit, figure, ("the target", target), Some(1.0));
 }
 
 /// The process was told to stop, by this signal.

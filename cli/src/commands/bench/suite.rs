@@ -153,12 +153,17 @@ pub(super) async fn loaded_engine(
     let started = Instant::now();
     load_through(&mut connection, data, buckets).await?;
     eprintln!("loaded {} rows in {}", grouped(data.total_rows()), time(started.elapsed()));
+    Ok(Box::new(engine_of(name, &connection)))
+}
+
+/// An engine with the channel and the credentials of a connection.
+pub(super) fn engine_of(name: &str, connection: &Connection) -> FlightSqlEngine {
     let (channel, token) = connection.channel_and_token();
     let mut engine = FlightSqlEngine::from_channel(name, channel);
     if let Some(token) = token {
         engine.set_token(token);
     }
-    Ok(Box::new(engine))
+    engine
 }
 
 /// Whether an earlier run has loaded `data` into the cluster in `dir`. A cluster that holds anything else is removed.

@@ -21,7 +21,7 @@ use ancho_benchmarks::{
 use anyhow::Context;
 use clap::ValueEnum;
 
-use super::{MB, OutputArgs, Stopped, conditions::program, cores, until_signal};
+use super::{at_most, MB, OutputArgs, Stopped, conditions::program, cores, until_signal};
 use crate::values::{duration, scale};
 
 /// The parts of a run, in their order.
@@ -142,9 +142,4 @@ impl Setup<'_> {
     fn params(&self) -> serde_json::Value {
         Server::params_at(self.proxy.endpoint()).into_iter().collect()
     }
-}
-
-/// Adds a figure that should be at most `target`.
-fn at_most(findings: &mut Findings, name: &str, unit: &'static str, figure: f64, target: f64) {
-    findings.cost(name, unit, figure, ("the target", target), Some(1.0));
 }
