@@ -53,7 +53,12 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let dir = args.output.dir()?;
     let cluster = Cluster { dir: &dir, executors: usize::from(args.executors), streams: None, keep: false };
     let up = UpOptions { program: Some(program(args.binary.as_deref())?), ..cluster.options() };
-    outln!("{} rows, {} cores, {} executors; Ancho, what it is compared with, ratio, aim", args.rows, cores(), args.executors);
+    outln!(
+        "{} rows, {} cores, {} executors; Ancho, what it is compared with, ratio, aim",
+        args.rows,
+        cores(),
+        args.executors
+    );
     // Policies need users, and so authentication.
     let started = local::up_with(&up, true, &[], &[], &|_| {}).await.map_err(report)?;
     let result = until_signal(async { measure(&args, started.cluster.access()?).await }).await;

@@ -56,7 +56,9 @@ pub(crate) fn insert_padded(table: &str, values: &str) -> String {
 /// A query of rows with their number `n` and a string `s` of so many digests, which does not compress well.
 fn noise(rows: i64, digests: i64) -> String {
     let all = rows * digests;
-    format!("SELECT value / {digests} AS n, string_agg(md5(CAST(value AS VARCHAR)), '') AS s FROM range({all}) GROUP BY 1")
+    format!(
+        "SELECT value / {digests} AS n, string_agg(md5(CAST(value AS VARCHAR)), '') AS s FROM range({all}) GROUP BY 1"
+    )
 }
 
 /// Adds the column `padding` and the padded rows to a table of three partitions, and waits for their eviction.

@@ -5,12 +5,7 @@ use ancho_common::error::ErrorKind;
 use ancho_integration::{client::single_integer, gate, run, turns, wait_until};
 use anyhow::ensure;
 
-use super::{
-    check_on_short_paths, cluster_of, delete,
-    evicted::Files,
-    ledger::Ledger,
-    lose, spoil_files, wait_whole,
-};
+use super::{check_on_short_paths, cluster_of, delete, evicted::Files, ledger::Ledger, lose, spoil_files, wait_whole};
 
 #[test]
 fn disks_are_lost_one_after_the_other_and_no_statement_fails() {

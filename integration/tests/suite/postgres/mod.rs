@@ -10,6 +10,7 @@ mod port_limits;
 mod protocol;
 mod query_forms;
 mod raw;
+mod schema_scripts;
 mod transactions;
 mod user_names;
 mod values;

@@ -21,7 +21,7 @@ use ancho_benchmarks::{
 use anyhow::Context;
 use clap::ValueEnum;
 
-use super::{at_most, MB, OutputArgs, Stopped, conditions::program, cores, until_signal};
+use super::{MB, OutputArgs, Stopped, at_most, conditions::program, cores, until_signal};
 use crate::values::{duration, scale};
 
 /// The parts of a run, in their order.

@@ -13,7 +13,12 @@ use super::{
     cluster::{Running, Store},
 };
 use crate::{
-    commands::bench::{cores, import::import, known_answers::{Known, Load}, lose_executor, peers},
+    commands::bench::{
+        cores,
+        import::import,
+        known_answers::{Known, Load},
+        lose_executor, peers,
+    },
     tpch::generate,
 };
 
