@@ -55,6 +55,7 @@ mod regexp_extract;
 mod regexp_matches;
 mod row;
 pub mod row_filter;
+mod row_security;
 mod scalar;
 mod series;
 mod session;
@@ -102,6 +103,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         parse_time::function(),
         operator_checks::whole_number(),
         identity_value::function(),
+        row_security::function(),
     ];
     let all = operators::Operation::ALL
         .into_iter()

@@ -63,6 +63,7 @@ refinements! {
     DuplicateSchema = "42P06": "the name of a schema is taken",
     BadFunction = "42P13": "invalid definition of a function",
     BadDefinition = "42P16": "invalid definition of a table, such as a second primary key",
+    PolicyRecursion = "42P17": "the row policies of a table read that table",
     Windowing = "42P20": "a window function is misplaced",
     MemoryContention = "53200": "internal: other queries hold the memory; the scheduler runs the statement again, or reports 53000",
     NotPopulated = "55000": "a materialized view has not been refreshed since `WITH NO DATA`",

@@ -100,6 +100,11 @@ statements! {
     DiscardPending, Data, "DISCARD PENDING", "WRITES OF dataset";
     Discard, Setting, "DISCARD", "ALL | TEMP | PLANS | SEQUENCES, or DISCARD PENDING WRITES OF dataset";
     AlterSystem, Command, "ALTER SYSTEM", "SET undo_retention = '7d' or ALTER SYSTEM RESET undo_retention";
+    CreatePolicy, Command, "CREATE POLICY",
+        "name ON table [AS PERMISSIVE | RESTRICTIVE] [FOR command] [TO role, …] [USING (condition)] [WITH CHECK (condition)]";
+    AlterPolicy, Command, "ALTER POLICY",
+        "name ON table RENAME TO name, or name ON table [TO role, …] [USING (condition)] [WITH CHECK (condition)]";
+    DropPolicy, Command, "DROP POLICY", "[IF EXISTS] name ON table";
     AlterView, Command, "ALTER VIEW";
     CreateMaterialized, Command, "CREATE MATERIALIZED VIEW";
     ReplaceMaterialized, Command, "CREATE OR REPLACE MATERIALIZED VIEW";
