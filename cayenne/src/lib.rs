@@ -146,6 +146,8 @@ pub use scan::table::CayenneTable;
 pub use scan::top_rows::scan_top;
 pub use scan::{ScanRequest, scan, scan_cached};
 pub use schema::SchemaChange;
+#[doc(hidden)]
+pub use schema::SchemaEdit;
 pub use schema::check::check_schema;
 pub use scrub::{Fault, FaultPart, FaultState, ScrubPace};
 pub use stats::{ColumnSummary, DataSummary, KeyCounts, WriteSummary};

@@ -57,6 +57,32 @@ impl SchemaChange {
     }
 }
 
+/// One of several changes that become one version.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub enum SchemaEdit {
+    Change(SchemaChange),
+    /// Gives the column of this name and type the field's metadata, and lets it hold NULL if the field does.
+    Redeclare(Field),
+}
+
+/// The schema after [`SchemaEdit::Redeclare`].
+pub(crate) fn redeclare(schema: &TableSchema, field: &Field, schema_id: i64) -> Result<TableSchema> {
+    let refused = |detail: &str| Error::SchemaChangeRefused { column: field.name().clone(), detail: detail.to_owned() };
+    let (index, before) = schema.logical.fields().find(field.name()).ok_or_else(|| refused("it does not exist"))?;
+    if before.is_nullable() && !field.is_nullable() {
+        return Err(refused("it may hold NULL"));
+    }
+    let edited = |columns: &SchemaRef| {
+        let mut fields = columns.fields().to_vec();
+        let column = Field::clone(&fields[index]).with_nullable(field.is_nullable());
+        fields[index] = Arc::new(column.with_metadata(field.metadata().clone()));
+        Arc::new(Schema::new(fields))
+    };
+    let (logical, stored) = (edited(&schema.logical), edited(&schema.stored));
+    Ok(TableSchema { id: schema_id, logical, stored, defaults: schema.defaults.clone() })
+}
+
 /// A changed schema.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Changed {

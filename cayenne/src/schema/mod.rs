@@ -20,5 +20,5 @@ pub(crate) mod change;
 pub(crate) mod check;
 pub(crate) mod table_schema;
 
-pub use change::SchemaChange;
+pub use change::{SchemaChange, SchemaEdit};
 pub(crate) use table_schema::TableSchema;

@@ -10,8 +10,8 @@ use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::options::WriteMode;
 use crate::partition::{Inner, Partition};
-use crate::schema::change::apply;
-use crate::schema::{SchemaChange, TableSchema};
+use crate::schema::change::{apply, redeclare};
+use crate::schema::{SchemaChange, SchemaEdit, TableSchema};
 use crate::state::{Deletes, Staged};
 use crate::stats::{DataSummary, WriteSummary};
 
@@ -26,8 +26,17 @@ impl Partition {
     /// [`Error::WriteConflict`] while another change is staged, [`Error::WriteSealed`] when the id is that of a write of rows,
     /// [`Error::ReadOnly`].
     pub async fn alter(&self, write_id: Uuid, change: SchemaChange) -> Result<()> {
+        self.alter_all(write_id, vec![SchemaEdit::Change(change)]).await
+    }
+
+    /// As [`alter`](Self::alter), for several changes that become one version.
+    ///
+    /// # Errors
+    /// As there.
+    #[doc(hidden)]
+    pub async fn alter_all(&self, write_id: Uuid, edits: Vec<SchemaEdit>) -> Result<()> {
         self.inner.check_writable()?;
-        self.blocking("changing the columns", move |inner| stage(inner, write_id, &change)).await
+        self.blocking("changing the columns", move |inner| stage(inner, write_id, &edits)).await
     }
 
     /// What the columns would be after a change, if it is possible. Nothing is staged.
@@ -35,12 +44,11 @@ impl Partition {
     /// # Errors
     /// As [`alter`](Self::alter).
     pub fn check_alter(&self, change: &SchemaChange) -> Result<SchemaRef> {
-        let history = [Arc::clone(&self.inner.schema().stored)];
-        Ok(changed(&self.inner, change, &history, i64::MAX)?.logical)
+        Ok(changed(&self.inner, &[SchemaEdit::Change(change.clone())], Vec::new(), i64::MAX)?.logical)
     }
 }
 
-fn stage(inner: &Arc<Inner>, write_id: Uuid, change: &SchemaChange) -> Result<()> {
+fn stage(inner: &Arc<Inner>, write_id: Uuid, edits: &[SchemaEdit]) -> Result<()> {
     let mut metastore = inner.metastore.lock();
     match metastore.write(write_id)? {
         Some(record) if record.mode == WriteMode::Alter => return Ok(()),
@@ -58,7 +66,7 @@ fn stage(inner: &Arc<Inner>, write_id: Uuid, change: &SchemaChange) -> Result<()
     }
     let history: Vec<SchemaRef> = metastore.schemas().values().map(|schema| Arc::clone(&schema.stored)).collect();
     let newest = metastore.schemas().keys().next_back().copied().unwrap_or(0);
-    let schema = Arc::new(changed(inner, change, &history, newest + 1)?);
+    let schema = Arc::new(changed(inner, edits, history, newest + 1)?);
     inner.step(Step::Seal)?;
     let sealed_ms = inner.options.clock.now_ms();
     metastore.seal_alter(write_id, &schema, base_version, sealed_ms)?;
@@ -78,22 +86,36 @@ fn stage(inner: &Arc<Inner>, write_id: Uuid, change: &SchemaChange) -> Result<()
     inner.step(Step::Sealed)
 }
 
-fn changed(inner: &Inner, change: &SchemaChange, history: &[SchemaRef], schema_id: i64) -> Result<TableSchema> {
+fn changed(inner: &Inner, edits: &[SchemaEdit], mut history: Vec<SchemaRef>, schema_id: i64) -> Result<TableSchema> {
     let state = inner.state.lock();
     let current = &state.current().schema;
-    let refused = |detail: String| Error::SchemaChangeRefused { column: change.path().join("."), detail };
-    inner.settings.allow(change, current).map_err(|detail| refused(detail.to_owned()))?;
-    let changed = apply(current, change, history, schema_id)?;
-    inner
-        .tuning()
-        .row_order
-        .follow(current, &changed.schema)
-        .check(&changed.schema.logical)
-        .map_err(|error| refused(format!("rows are laid down in its order ({error}); change the order first")))?;
-    if let Some(stored) = &changed.check_range {
-        for file in state.living_files() {
-            file.schema.fits(&changed.schema, stored, &file.summary).map_err(refused)?;
+    let mut schema = TableSchema::clone(current);
+    for edit in edits {
+        let change = match edit {
+            SchemaEdit::Change(change) => change,
+            SchemaEdit::Redeclare(field) => {
+                schema = redeclare(&schema, field, schema_id)?;
+                continue;
+            }
+        };
+        let refused = |detail: String| Error::SchemaChangeRefused { column: change.path().join("."), detail };
+        inner.settings.allow(change, &schema).map_err(|detail| refused(detail.to_owned()))?;
+        // The stored names that earlier edits have taken.
+        history.push(Arc::clone(&schema.stored));
+        let changed = apply(&schema, change, &history, schema_id)?;
+        history.pop();
+        inner
+            .tuning()
+            .row_order
+            .follow(current, &changed.schema)
+            .check(&changed.schema.logical)
+            .map_err(|error| refused(format!("rows are laid down in its order ({error}); change the order first")))?;
+        if let Some(stored) = &changed.check_range {
+            for file in state.living_files() {
+                file.schema.fits(&changed.schema, stored, &file.summary).map_err(refused)?;
+            }
         }
+        schema = changed.schema;
     }
-    Ok(changed.schema)
+    Ok(TableSchema { id: schema_id, ..schema })
 }

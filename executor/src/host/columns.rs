@@ -4,9 +4,12 @@ use cayenne::Partition;
 
 use super::Assignment;
 
-/// Metadata is no part of a table's definition; names, types and nullability are.
+/// Metadata follows the changes of columns. A partition without a version takes no part in those, so it must have the
+/// table's: partitions are only scanned together if they agree on it.
 pub(super) fn same_columns(partition: &Partition, assignment: &Assignment) -> bool {
-    same(&partition.schema(), &assignment.schema)
+    let stored = partition.schema();
+    let mut pairs = stored.fields().iter().zip(assignment.schema.fields());
+    same(&stored, &assignment.schema) && (partition.version() > 0 || pairs.all(|(a, b)| a.metadata() == b.metadata()))
 }
 
 fn same(stored: &SchemaRef, assigned: &SchemaRef) -> bool {

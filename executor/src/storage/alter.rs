@@ -1,23 +1,38 @@
 //! Applies a table's column change to a partition.
 use ancho_common::{
     alter::{ColumnChange, added_field, without_initial_value},
+    error::Error,
     ids::WriteId,
 };
 use arrow::datatypes::{Field, SchemaRef};
-use cayenne::{Partition, RowOrder, SchemaChange, Tuning};
+use cayenne::{Partition, RowOrder, SchemaChange, SchemaEdit, Tuning};
 
 /// Stages a change of columns.
 pub(crate) async fn alter(partition: &Partition, write: WriteId, change: &ColumnChange) -> cayenne::Result<()> {
     // The order of rows comes with the parameters, after all changes. A former one must not stand in the way.
     partition.tune(Tuning { row_order: RowOrder::Arrival, ..partition.tuning().as_ref().clone() })?;
-    let mut staged = schema_change(&partition.schema(), change);
-    if let SchemaChange::Add { default, .. } = &mut staged {
-        *default = change.initial_value().map_err(|error| cayenne::Error::SchemaChangeRefused {
-            column: change.name().to_owned(),
+    let (mut schema, mut edits) = (partition.schema(), Vec::new());
+    for part in change.parts() {
+        let refused = |error: Error| cayenne::Error::SchemaChangeRefused {
+            column: part.name().to_owned(),
             detail: error.message,
-        })?;
+        };
+        let redeclared = part.redeclared();
+        let keeps_type = |column: &Field| {
+            schema.field_with_name(column.name()).is_ok_and(|before| before.data_type().equals_datatype(column.data_type()))
+        };
+        if !redeclared.as_ref().is_some_and(keeps_type) {
+            let mut staged = schema_change(&schema, &part);
+            if let SchemaChange::Add { default, .. } = &mut staged {
+                *default = part.initial_value().map_err(refused)?;
+            }
+            edits.push(SchemaEdit::Change(staged));
+        }
+        edits.extend(redeclared.map(SchemaEdit::Redeclare));
+        // Only the next part needs it. Whether a change is possible is for the storage engine to say.
+        schema = part.apply(&schema).unwrap_or(schema);
     }
-    partition.alter(write.0, staged).await
+    partition.alter_all(write.0, edits).await
 }
 
 /// A change as the storage engine takes it, of a partition with these columns, without its initial value.

@@ -3,6 +3,7 @@
 //! Which types widen to which is a rule of `ancho-types`, which Cayenne follows too. A test of the executor checks that an owner
 //! can apply every change that is accepted here.
 mod added;
+mod list;
 
 use std::sync::Arc;
 
@@ -87,6 +88,9 @@ impl ColumnChange {
     /// # Errors
     /// `Invalid`, `NotFound` or `AlreadyExists`, naming the column, when the change is not possible or could lose a value.
     pub fn apply(&self, schema: &Schema) -> Result<SchemaRef> {
+        if self.is_list() {
+            return self.parts().iter().try_fold(Arc::new(schema.clone()), |schema, part| part.apply(&schema));
+        }
         let mut fields = schema.fields().to_vec();
         let taken = |name: &str| schema.column_with_name(name).is_some();
         match self {
@@ -118,7 +122,9 @@ impl ColumnChange {
             Self::Widen { column } => {
                 let index = find(schema, column.name())?;
                 let (from, to) = (fields[index].data_type(), column.data_type());
-                if !widens(from, to) && added_field(from, to).is_none() {
+                let redeclared = self.redeclared();
+                let stays = redeclared.is_some() && from == to;
+                if !stays && !widens(from, to) && added_field(from, to).is_none() {
                     let why = if from == to {
                         "it has this type already"
                     } else {
@@ -129,7 +135,11 @@ impl ColumnChange {
                         column.name()
                     )));
                 }
-                fields[index] = Arc::new(fields[index].as_ref().clone().with_data_type(to.clone()));
+                if redeclared.is_some() && fields[index].is_nullable() && !column.is_nullable() {
+                    return Err(Error::invalid(format!("column {} may hold NULL", column.name())));
+                }
+                let widened = || fields[index].as_ref().clone().with_data_type(to.clone());
+                fields[index] = Arc::new(redeclared.unwrap_or_else(widened));
             }
         }
         let schema = Schema::new(fields);

@@ -50,6 +50,9 @@ impl ColumnChange {
     #[doc(hidden)]
     #[must_use]
     pub fn has_initial_value(&self) -> bool {
+        if self.is_list() {
+            return self.parts().iter().any(Self::has_initial_value);
+        }
         matches!(self, Self::Add { column } if column.metadata().contains_key(INITIAL_VALUE))
     }
 
