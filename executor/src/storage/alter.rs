@@ -19,7 +19,9 @@ pub(crate) async fn alter(partition: &Partition, write: WriteId, change: &Column
         };
         let redeclared = part.redeclared();
         let keeps_type = |column: &Field| {
-            schema.field_with_name(column.name()).is_ok_and(|before| before.data_type().equals_datatype(column.data_type()))
+            schema
+                .field_with_name(column.name())
+                .is_ok_and(|before| before.data_type().equals_datatype(column.data_type()))
         };
         if !redeclared.as_ref().is_some_and(keeps_type) {
             let mut staged = schema_change(&schema, &part);

@@ -165,6 +165,8 @@ fn options(table: &Table, states_local: bool) -> BTreeMap<String, String> {
     let mut options = table.params.clone();
     options.remove(CLUSTER_BY);
     options.remove(CONSTRAINTS);
+    options.remove(ancho_control::state::KEY_NAME);
+    options.remove(ancho_control::state::swap::COPY_OF);
     options.remove(ancho_control::state::GENERATION);
     if table.dataset.is_some() {
         let of_datasets = |name: &str| {

@@ -18,7 +18,7 @@ pub(crate) fn location_json(location: &SnapshotLocation) -> Result<String> {
 
 /// The folder of a table's packs. All its layouts share one, since a swap gives their partitions to other tables.
 pub(crate) fn pack_folder(state: &ClusterState, table: &Table) -> String {
-    pack::folder(&state.cluster_id, table.layout_owner().unwrap_or(table.id))
+    pack::folder(&state.cluster_id, table.layout_owner().unwrap_or_else(|| table.committed_id()))
 }
 
 /// An upload without parts.

@@ -15,7 +15,7 @@ use ancho_core::{
         index_list, is_of_snapshots,
     },
 };
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{Field, Schema as ArrowSchema, SchemaRef};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -51,7 +51,7 @@ pub fn fixed_difference<'a>(a: &'a BTreeMap<String, String>, b: &'a BTreeMap<Str
         Some(Alter::OnlyOff) => !detects_again,
         // A cold tier can be added. Once files are there, it cannot be changed or removed.
         Some(Alter::Fixed) => ancho_core::table_options::cold::is_location(name) && !super::cold::has_cold_tier(a),
-        None => is_of_snapshots(name),
+        None => is_of_snapshots(name) || name == super::KEY_NAME,
     };
     let differs = |name: &&String| a.get(*name) != b.get(*name) && !changeable(name);
     a.keys().chain(b.keys()).find(differs).map(String::as_str)
@@ -73,10 +73,19 @@ impl Table {
         if self.load.is_some() {
             return Err(named(Error::unavailable("it is still being loaded; try again when it is")));
         }
+        if change.is_list() {
+            let mut table = self.clone();
+            for part in change.parts() {
+                table.schema = Schema(table.altered(&part)?);
+                table.follow_rename(&part);
+            }
+            return Ok(table.schema.0);
+        }
         let (name, options) = (change.name(), TableOptions::parse(&self.params));
         let is_key = self.primary_key.iter().any(|column| column == name);
         let is_time = options.time_column.as_deref() == Some(name);
         match change {
+            ColumnChange::Widen { .. } if keeps_values(&self.schema.0, change) => {}
             ColumnChange::Drop { .. } | ColumnChange::Widen { .. } if is_key || is_time => {
                 let what = if is_key { "in the primary key" } else { "the time column" };
                 return refused(format!("column {name} is {what} and can only be renamed"));
@@ -130,7 +139,21 @@ impl Table {
         self.alterations.iter().find(|alteration| alteration.write_id == write_id)
     }
 
-    /// The columns go by other names everywhere else too.
+    pub(super) fn remember_alteration(&mut self, alteration: Alteration) {
+        if self.alterations.len() >= KEEP_COMMITS {
+            self.alterations.drain(..=self.alterations.len() - KEEP_COMMITS);
+        }
+        self.alterations.push(alteration);
+    }
+
+    /// Gives a renamed column its new name in the key, the options and an automatic layout.
+    #[doc(hidden)]
+    pub fn follow_rename(&mut self, part: &ColumnChange) {
+        if let ColumnChange::Rename { name, to } = part {
+            self.rename_column(name, to);
+        }
+    }
+
     fn rename_column(&mut self, name: &str, to: &str) {
         self.primary_key.iter_mut().filter(|column| *column == name).for_each(|column| to.clone_into(column));
         self.partition_spec.rename_column(name, to);
@@ -148,6 +171,51 @@ impl Table {
         }
         if let Some(declared) = self.params.get_mut(MAINTAINED_AGGREGATES) {
             *declared = renamed_views(declared, name, to);
+        }
+    }
+}
+
+/// Whether a change only declares a column anew, in the type that it has.
+#[doc(hidden)]
+#[must_use]
+pub fn keeps_values(schema: &ArrowSchema, part: &ColumnChange) -> bool {
+    let has_type = |column: &Field| {
+        schema.field_with_name(column.name()).is_ok_and(|stored| stored.data_type() == column.data_type())
+    };
+    part.redeclared().as_ref().is_some_and(has_type)
+}
+
+/// What a change of one column does to the statistics of a partition.
+enum SummaryChange {
+    Add { has_value: bool },
+    Drop(usize),
+    Retype(usize),
+}
+
+impl SummaryChange {
+    fn of(schema: &ArrowSchema, part: &ColumnChange) -> Option<Self> {
+        let index = schema.index_of(part.name()).ok();
+        match part {
+            ColumnChange::Add { .. } => Some(Self::Add { has_value: part.has_initial_value() }),
+            ColumnChange::Drop { .. } => index.map(Self::Drop),
+            ColumnChange::Widen { .. } if !keeps_values(schema, part) => index.map(Self::Retype),
+            ColumnChange::Widen { .. } | ColumnChange::Rename { .. } => None,
+        }
+    }
+
+    fn apply(&self, columns: &mut Vec<ColumnSummary>, rows: u64) {
+        match *self {
+            Self::Add { has_value } => {
+                columns
+                    .push(ColumnSummary { nulls: Some(if has_value { 0 } else { rows }), ..ColumnSummary::default() });
+            }
+            Self::Drop(index) => drop(columns.remove(index)),
+            // The texts of another type may be others.
+            Self::Retype(index) => {
+                if let Some(column) = columns.get_mut(index) {
+                    *column = ColumnSummary { nulls: column.nulls, ..ColumnSummary::default() };
+                }
+            }
         }
     }
 }
@@ -170,7 +238,7 @@ fn lays_down(options: &TableOptions, name: &str) -> bool {
 }
 
 impl ClusterState {
-    /// Changes a column of a table whose columns have not been changed since `schema_version`.
+    /// Changes the columns of a table whose columns have not been changed since `schema_version`.
     pub(super) fn alter_columns(
         &mut self,
         id: TableId,
@@ -189,36 +257,45 @@ impl ClusterState {
                 table.name
             )));
         }
-        let schema = table.altered(&change)?;
-        self.alter_comments(id, &change);
-        self.alter_foreign_keys(id, &change);
+        table.altered(&change)?;
+        for part in change.parts() {
+            self.follow_column(id, &part);
+            if let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) {
+                table.follow_rename(&part);
+            }
+        }
+        self.record_alteration(id, change, write_id, at_ms).map(|()| Outcome::Done)
+    }
+
+    /// Lets what is stored outside a table follow a column that is renamed or dropped.
+    pub(super) fn follow_column(&mut self, id: TableId, part: &ColumnChange) {
+        self.alter_comments(id, part);
+        self.alter_foreign_keys(id, part);
+    }
+
+    /// Makes a change of columns the next version of a table and of its partitions. Names elsewhere stay as they are.
+    pub(super) fn record_alteration(
+        &mut self,
+        id: TableId,
+        change: ColumnChange,
+        write_id: WriteId,
+        at_ms: u64,
+    ) -> Result<()> {
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else {
             return Err(Error::internal(format!("table with id {id} vanished while it was altered")));
         };
-        let dropped = match &change {
-            ColumnChange::Drop { name } => table.schema.0.index_of(name).ok(),
-            _ => None,
-        };
-        let retyped = match &change {
-            ColumnChange::Widen { column } => table.schema.0.index_of(column.name()).ok(),
-            _ => None,
-        };
-        if let ColumnChange::Rename { name, to } = &change {
-            table.rename_column(name, to);
+        let (mut schema, mut summaries) = (Arc::clone(&table.schema.0), Vec::new());
+        for part in change.parts() {
+            summaries.extend(SummaryChange::of(&schema, &part));
+            schema = part.apply(&schema)?;
         }
         for partition in table.partitions.values_mut() {
             if partition.version == 0 {
                 partition.columns = empty_columns(&schema);
                 continue;
             }
-            if let Some(index) = dropped {
-                partition.columns.remove(index);
-            } else if let Some(column) = retyped.and_then(|index| partition.columns.get_mut(index)) {
-                // The texts of another type may be others.
-                *column = ColumnSummary { nulls: column.nulls, ..ColumnSummary::default() };
-            } else if matches!(change, ColumnChange::Add { .. }) {
-                let nulls = Some(if change.has_initial_value() { 0 } else { partition.rows });
-                partition.columns.push(ColumnSummary { nulls, ..ColumnSummary::default() });
+            for summary in &summaries {
+                summary.apply(&mut partition.columns, partition.rows);
             }
             partition.journal_change(write_id, &change);
             partition.version += 1;
@@ -227,15 +304,12 @@ impl ClusterState {
         }
         table.version += 1;
         table.schema_version += 1;
-        if table.alterations.len() >= KEEP_COMMITS {
-            table.alterations.drain(..=table.alterations.len() - KEEP_COMMITS);
-        }
         let before = std::mem::replace(&mut table.schema, Schema(schema));
-        table.alterations.push(Alteration { version: table.version, write_id, change, before });
+        table.remember_alteration(Alteration { version: table.version, write_id, change, before });
         table.columns = merged_columns(table);
         let changed: Vec<_> = table.partitions.values().filter(|p| p.version > 0).map(|p| p.id).collect();
         self.log_commit(id, at_ms, changed.into_iter());
-        Ok(Outcome::Done)
+        Ok(())
     }
 
     /// Gives a table other parameters, as far as these may change, and a dataset the definition that they are from.

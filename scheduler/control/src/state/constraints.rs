@@ -24,6 +24,9 @@ use super::{
 /// The parameter that holds them. It is not a table option, so no statement can set it.
 pub const CONSTRAINTS: &str = "__ancho_constraints";
 
+/// The parameter that holds the name of the primary key, unless that is `<table>_pkey`. From cluster version 4 on.
+pub const KEY_NAME: &str = "__ancho_key_name";
+
 /// Most bytes of a table's defaults, constraints and index names together.
 const MAX_BYTES: usize = 256 << 10;
 
@@ -105,7 +108,25 @@ impl Constraint {
     }
 }
 
+impl ConstraintChange {
+    pub(super) fn since(&self) -> ClusterVersion {
+        match &self.column {
+            // Before, a column had to leave its indexes first.
+            Some(_) if self.indexes.is_some() => ClusterVersion::V4,
+            Some((change, _)) if change.since() >= ClusterVersion::V4 => ClusterVersion::V4,
+            _ => ClusterVersion::V2,
+        }
+    }
+}
+
 impl Table {
+    /// The name of its primary key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn key_name(&self) -> String {
+        self.params.get(KEY_NAME).cloned().unwrap_or_else(|| format!("{}_pkey", self.name.table))
+    }
+
     /// The name of the `CHECK` that `SET NOT NULL` has added for a column.
     #[doc(hidden)]
     #[must_use]
@@ -166,6 +187,13 @@ impl ClusterState {
         constraints.store(&mut stored)?;
         let alters_column = column.is_some();
         if let Some((change, write_id)) = column {
+            if indexes.is_some() {
+                // A column may go together with its indexes.
+                let mut unindexed = Table::clone(table);
+                unindexed.params.remove(INDEXES);
+                unindexed.altered(&change)?;
+                self.tables.insert(id, Arc::new(unindexed));
+            }
             self.alter_columns(id, schema_version, change, write_id, at_ms)?;
         }
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else {

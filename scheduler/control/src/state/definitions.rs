@@ -30,6 +30,8 @@ pub enum Step {
     /// Puts a pending copy in the place of a table, with its comments, sequences and foreign keys. The copy has the
     /// options of `params_version`.
     Rebuild { table: TableId, former: TableId, params_version: u64 },
+    /// As `Rebuild`, and the table keeps its ID.
+    Swap(Box<super::swap::TableSwap>),
     /// Adds or drops a foreign key.
     ForeignKey { table: TableId, name: String, key: Option<ForeignKey> },
     /// A command that concerns no stored row.
@@ -66,7 +68,11 @@ impl Step {
     /// The pending table that it names.
     #[must_use]
     pub fn created(&self) -> Option<TableId> {
-        if let Self::Create { table, .. } | Self::Rebuild { table, .. } = self { Some(*table) } else { None }
+        match self {
+            Self::Create { table, .. } | Self::Rebuild { table, .. } => Some(*table),
+            Self::Swap(swap) => Some(swap.copy),
+            _ => None,
+        }
     }
 
     /// The table whose defaults or indexes it changes.
@@ -81,7 +87,7 @@ impl Step {
     pub fn may_name_column(&self, column: &str) -> bool {
         match self {
             Self::Create { .. } => false,
-            Self::Rebuild { .. } => true,
+            Self::Rebuild { .. } | Self::Swap(_) => true,
             Self::ForeignKey { key, .. } => {
                 key.as_ref().is_some_and(|key| key.columns.iter().chain(&key.referenced).any(|name| name == column))
             }
@@ -99,6 +105,7 @@ impl Definitions {
         // No wildcard: the author of a new step has to decide.
         let since = |step: &Step| match step {
             Step::Create { .. } | Step::Rebuild { .. } | Step::ForeignKey { .. } => ClusterVersion::V3,
+            Step::Swap(_) => ClusterVersion::V4,
             Step::Apply(command) => command.since(),
         };
         self.steps.iter().map(since).fold(ClusterVersion::V3, Ord::max)
@@ -193,6 +200,7 @@ impl ClusterState {
                 self.inherit_sequences(former, table);
                 self.name_pending(table, &name, true)
             }
+            Step::Swap(swap) => self.swap_in(&swap),
             Step::ForeignKey { table, name, key } => self.set_foreign_key(table, name, key),
             Step::Apply(command) => self.execute_any(*command, now_ms).map(drop),
         }
@@ -257,6 +265,7 @@ impl ClusterState {
                 table.schema_version += 1;
             }
         }
+        next.settle_swaps(self, &definitions.steps, now_ms).map_err(|error| conflict(&error.message))?;
         *self = next;
         Ok(outcome)
     }

@@ -104,8 +104,10 @@ impl Table {
             }
             table.schema = next.before.clone();
             for later in self.alterations.iter().rev().take_while(|alteration| alteration.version > version) {
-                if let ancho_core::alter::ColumnChange::Rename { name, to } = &later.change {
-                    table.partition_spec.rename_column(to, name);
+                for part in later.change.parts().iter().rev() {
+                    if let ancho_core::alter::ColumnChange::Rename { name, to } = part {
+                        table.partition_spec.rename_column(to, name);
+                    }
                 }
             }
         }

@@ -59,6 +59,8 @@ mod snapshots;
 pub mod source_catalogs;
 #[doc(hidden)]
 pub mod streams;
+#[doc(hidden)]
+pub mod swap;
 mod tables;
 mod transactions;
 #[doc(hidden)]
@@ -107,6 +109,8 @@ pub use command::{
 #[doc(hidden)]
 pub use comments::MAX_COMMENT_BYTES;
 pub use comments::{CommentTarget, Comments};
+#[doc(hidden)]
+pub use constraints::KEY_NAME;
 pub use constraints::{CONSTRAINTS, Constraint, ConstraintChange, Constraints};
 #[doc(hidden)]
 pub use departures::DepartureChange;

@@ -28,7 +28,6 @@
 //! refused within a cancelled refresh. A command that commits rows or is frequent needs its own arm there. The leader's
 //! stamper sees only released commands, so the proposer chooses the owners of new partitions.
 use ancho_core::{
-    alter::ColumnChange,
     compute_group,
     error::{Error, Result},
     release::{ClusterVersion, VersionRange},
@@ -75,6 +74,8 @@ impl Command {
     pub fn since(&self) -> ClusterVersion {
         match self {
             Self::Named { command, .. } => command.since(),
+            Self::CreateTable(table) if table.params.contains_key(super::KEY_NAME) => ClusterVersion::V4,
+            Self::SetParams { params, .. } if params.contains_key(super::KEY_NAME) => ClusterVersion::V4,
             Self::CreateTable(table) if table.params.contains_key(REORDER) => ClusterVersion::V4,
             Self::SetParams { params, .. } if params.contains_key(REORDER) => ClusterVersion::V4,
             Self::CreateTable(table) if table.dataset.is_none() && table.params.contains_key(super::GENERATION) => {
@@ -83,10 +84,9 @@ impl Command {
             Self::CreateTable(table) if table.schema.0.fields().iter().any(|f| *f.data_type() == INTERVAL) => {
                 ClusterVersion::V3
             }
-            Self::AlterColumns { change: ColumnChange::Add { column }, .. } if *column.data_type() == INTERVAL => {
-                ClusterVersion::V3
-            }
-            Self::AlterGeneration(_) | Self::Draw(_) => ClusterVersion::V3,
+            Self::AlterColumns { change, .. } => change.since(),
+            Self::AlterGeneration(change) => change.base.since().max(ClusterVersion::V3),
+            Self::Draw(_) => ClusterVersion::V3,
             Self::Undo(_) => ClusterVersion::V3,
             Self::CommitDefinitions { definitions, .. } => definitions.since(),
             Self::CreateTable(table) if table.params.contains_key(UNDO_RETENTION) => ClusterVersion::V3,
@@ -100,7 +100,7 @@ impl Command {
                 let named = definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition));
                 named.max(table.name.since()).max(super::constraints::since(&table.params))
             }
-            Self::AlterConstraints(_) => ClusterVersion::V2,
+            Self::AlterConstraints(change) => change.since(),
             Self::AbortWrites { .. } | Self::SetResultsCache { .. } => ClusterVersion::V3,
             Self::Relayout(change) if matches!(**change, super::relayout::RelayoutChange::Grow { .. }) => {
                 ClusterVersion::V4
@@ -152,7 +152,6 @@ impl Command {
             | Self::ChangeReplicas { .. }
             | Self::StartMoves { .. }
             | Self::AdvanceMoves { .. }
-            | Self::AlterColumns { .. }
             | Self::CommitTransaction { .. }
             | Self::RenewLoad { .. }
             | Self::AbandonLoad { .. }

@@ -195,8 +195,7 @@ impl Upsert {
     /// The keys whose conflicts it handles. Only [`Action::Skip`] may have none or several.
     fn keys(&self, table: &Table) -> Result<Vec<Vec<String>>> {
         let has_primary_key = !table.primary_key.is_empty() && !keeps_repeats(&table.params);
-        let mut keys =
-            Vec::from_iter(has_primary_key.then(|| (format!("{}_pkey", table.name.table), table.primary_key.clone())));
+        let mut keys = Vec::from_iter(has_primary_key.then(|| (table.key_name(), table.primary_key.clone())));
         let constraints = table.constraints()?;
         let unique = constraints.unique().filter(|(_, constraint)| constraint.validated);
         keys.extend(unique.map(|(name, constraint)| (name.clone(), constraint.columns.clone())));

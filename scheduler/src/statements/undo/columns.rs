@@ -69,6 +69,14 @@ pub(crate) fn changes_since(table: &Table, version: u64) -> Vec<&ColumnChange> {
     table.alterations.iter().filter(|alteration| alteration.version > version).map(|a| &a.change).collect()
 }
 
+/// The renames of a table's columns after a version, newest first, each as the new name and the old one.
+pub(super) fn renames_since(table: &Table, version: u64) -> Vec<(String, String)> {
+    let parts = changes_since(table, version).into_iter().flat_map(ColumnChange::parts).rev();
+    parts
+        .filter_map(|part| if let ColumnChange::Rename { name, to } = part { Some((to, name)) } else { None })
+        .collect()
+}
+
 /// What becomes of the values of a column that was dropped since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Drops {
@@ -87,7 +95,9 @@ pub(crate) async fn fitted(
     drops: Drops,
 ) -> Result<LogicalPlan> {
     let stored = alter::visible(&rows.schema());
-    let (values, given) = values(origins(stored.fields(), changes, drops)?, table)?;
+    let parts: Vec<ColumnChange> = changes.iter().flat_map(|change| change.parts()).collect();
+    let parts: Vec<&ColumnChange> = parts.iter().collect();
+    let (values, given) = values(origins(stored.fields(), &parts, drops)?, table)?;
     let plan = LogicalPlanBuilder::scan(SOURCE, provider_as_source(rows), None)?.project(values)?.build()?;
     defaults::complete(session, table, plan, &given).await
 }

@@ -2,7 +2,6 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
-    alter::ColumnChange,
     error::{ErrorKind, Result},
     ids::TableId,
     release::ClusterVersion,
@@ -13,7 +12,7 @@ use ancho_control::state::{ClusterState, NewTable, Table, TableName};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::past::Past;
 
-use super::columns::changes_since;
+use super::columns::renames_since;
 use crate::{
     context::StatementContext,
     snapshot::{
@@ -104,10 +103,8 @@ async fn of_version(
     let found = journaled(state, table, version).await?.filter(|found| found.schema.fields() == new.schema.0.fields());
     let Some(Journaled { layout: owner, parts, .. }) = found else { return Ok(None) };
     let mut layout = owner.partition_spec.clone();
-    for change in changes_since(&owner, version).into_iter().rev() {
-        if let ColumnChange::Rename { name, to } = change {
-            layout.rename_column(to, name);
-        }
+    for (new, old) in renames_since(&owner, version) {
+        layout.rename_column(&new, &old);
     }
     Ok(Some(StoredVersion { parts, layout, keys_repeat: keys_repeat(&table.params), former: Vec::new() }))
 }

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    alter::{self, ColumnChange},
+    alter,
     clock::now_ms,
     durability::{DURABILITY, REPLICAS},
     error::{Error, Result},
@@ -29,7 +29,7 @@ use futures::FutureExt;
 use uuid::Uuid;
 
 use super::{
-    columns::{Drops, changes_between, changes_since, fitted},
+    columns::{Drops, changes_between, changes_since, fitted, renames_since},
     copied_files::CopiedFiles,
 };
 use crate::{
@@ -101,8 +101,12 @@ async fn in_place(engine: &StatementContext, name: &TableName, moment: &Moment, 
         let past = caller.await_store(time_travel::open(attempt.session(), name, moment).boxed()).await?;
         let changes = changes_between(&state, &past, &table)?;
         let plan = fitted(attempt.session(), Arc::clone(&past.rows), &table, &changes, Drops::Refuse).boxed().await?;
-        // The rows of another table may repeat this one's key.
-        let writer = engine.writer().with_unique_keys(past.table.as_ref().is_none_or(|read| read.id != table.id));
+        // The rows of another table, or from before a copy, may repeat this one's key.
+        let former = state.layout_at(&table, Point::Version(past.version));
+        let was_copied =
+            former.map_or(true, |found| found.is_some_and(|(old, _)| old.primary_key != table.primary_key));
+        let writer =
+            engine.writer().with_unique_keys(past.table.as_ref().is_none_or(|read| read.id != table.id) || was_copied);
         writer.write(&attempt, &state, &table, plan, WriteKind::Overwrite, caller).await
     });
     restored.await
@@ -176,11 +180,11 @@ fn definition(state: &ClusterState, past: &Past, name: TableName, is_admin: bool
         }
         (_, Some(set)) => (set.primary_key.clone(), set.params.clone()),
         (Some(table), None) => {
-            let (mut key, mut params) = (table.primary_key.clone(), table.params.clone());
-            for change in changes_since(table, past.version).into_iter().rev() {
-                if let ColumnChange::Rename { name, to } = change {
-                    key.iter_mut().filter(|column| *column == to).for_each(|column| column.clone_from(name));
-                }
+            // A copy may have changed the key.
+            let keyed = state.layout_at(table, Point::Version(past.version))?.map_or(table, |(former, _)| former);
+            let (mut key, mut params) = (keyed.primary_key.clone(), table.params.clone());
+            for (new, old) in renames_since(keyed, past.version) {
+                key.iter_mut().filter(|column| **column == new).for_each(|column| column.clone_from(&old));
             }
             let kept =
                 [[REPLICAS, DURABILITY, UNDO_RETENTION, REORDER, SPREAD].as_slice(), CONFLICT_DETECTION.as_slice()]
@@ -190,7 +194,7 @@ fn definition(state: &ClusterState, past: &Past, name: TableName, is_admin: bool
         }
         (None, None) => return Err(Error::internal("former rows without a definition")),
     };
-    params.retain(|name, _| ![IN_MEMORY, MEMORY_LIMIT].contains(&name.as_str()));
+    params.retain(|name, _| ![IN_MEMORY, MEMORY_LIMIT, ancho_control::state::KEY_NAME].contains(&name.as_str()));
     // Only admins name stores, and a dataset's triggers of snapshots do not fit a table.
     if !is_admin || past.table.as_ref().is_none_or(|table| table.dataset.is_some()) {
         params.retain(|name, _| !is_of_snapshots(name) && !is_of_cold_tier(name) && name != DURABILITY);

@@ -242,10 +242,12 @@ impl ClusterState {
         let (id, mut stored) = (base.table, BTreeMap::new());
         generation.store(&mut stored)?;
         let mut counters = self.counters(id);
-        if let Some((ColumnChange::Rename { name, to }, _)) = &base.column
-            && let Some(counter) = counters.remove(name)
-        {
-            counters.insert(to.clone(), counter);
+        for part in base.column.iter().flat_map(|(change, _)| change.parts()) {
+            if let ColumnChange::Rename { name, to } = part
+                && let Some(counter) = counters.remove(&name)
+            {
+                counters.insert(to, counter);
+            }
         }
         counters.extend(restarts.into_iter().map(|(column, next)| (column, Counter::at(next, true))));
         counters.retain(|column, _| generation.identities.contains_key(column));

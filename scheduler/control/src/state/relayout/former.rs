@@ -88,7 +88,7 @@ impl ClusterState {
         self.objects.layouts.get(&table).map(Vec::as_slice).unwrap_or_default()
     }
 
-    pub(super) fn retire_layout(&mut self, old: &Table, at: Stamp) {
+    pub(in crate::state) fn retire_layout(&mut self, old: &Table, at: Stamp) {
         self.next_table += 1;
         let id = TableId(self.next_table);
         // With the next schema version, owners refuse the writes that are still on their way as stale.

@@ -181,7 +181,7 @@ impl ClusterState {
     }
 
     /// Makes a drop final.
-    pub(super) fn forget_table(&mut self, id: TableId) {
+    pub(in crate::state) fn forget_table(&mut self, id: TableId) {
         self.release_layout(id);
         if self.undo.dropped.remove(&id).is_some() {
             self.remove_table(id);

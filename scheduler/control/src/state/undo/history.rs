@@ -180,7 +180,7 @@ impl ClusterState {
     }
 
     /// Queues the versions that the journals of a table had `before`, and have no more.
-    pub(super) fn queue_superseded(&mut self, before: &Table) {
+    pub(in crate::state) fn queue_superseded(&mut self, before: &Table) {
         let Some(now) = self.stored_table(before.id).filter(|now| now.version > before.version).cloned() else {
             return;
         };

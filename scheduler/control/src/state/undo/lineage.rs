@@ -238,6 +238,14 @@ impl ClusterState {
         }
     }
 
+    /// Records that the version which was just recorded has rows, although no partition was written for it.
+    pub(in crate::state) fn record_first_write(&mut self, id: TableId, at_ms: u64) {
+        if let Some(lineage) = self.undo.lineages.get_mut(&id).filter(|lineage| lineage.unwritten_now().is_some()) {
+            lineage.unwritten.pop();
+            lineage.first_write_ms = Some(at_ms);
+        }
+    }
+
     /// Records a new version of a table, up to its first write.
     pub(in crate::state) fn record_version(&mut self, id: TableId, made: Stamp, is_write: bool) {
         let Some(last) = self.undo.lineages.get(&id).and_then(Lineage::unwritten_now) else { return };

@@ -90,7 +90,7 @@ impl Catalog {
             }
         }
         if !table.primary_key.is_empty() {
-            let (name, columns) = (format!("{}_pkey", table.name.table), table.primary_key.clone());
+            let (name, columns) = (table.key_name(), table.primary_key.clone());
             let index = self.add_index(&new, &name, &columns, Some(Rule::PrimaryKey));
             self.add_constraint(Constraint {
                 name,
