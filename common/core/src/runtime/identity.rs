@@ -6,6 +6,10 @@ use serde::{Deserialize, Serialize};
 /// The name and ID of the built-in user, whose password comes from the scheduler's flags.
 pub const ADMIN: &str = "admin";
 
+/// How the names of the users of JWTs begin.
+#[doc(hidden)]
+pub const JWT_PREFIX: &str = "jwt:";
+
 /// What a user may do everywhere. Each role includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -29,6 +33,30 @@ pub struct Identity {
     pub id: String,
     /// What the user presented.
     pub credential: Credential,
+}
+
+/// The roles that a JWT names follow the ID, each after a line break. No name has one.
+#[doc(hidden)]
+impl Identity {
+    /// The same user as a member of these roles.
+    #[must_use]
+    pub fn claiming<'a>(mut self, roles: impl IntoIterator<Item = &'a str>) -> Self {
+        for role in roles.into_iter().filter(|role| !role.contains('\n')) {
+            self.id.push('\n');
+            self.id.push_str(role);
+        }
+        self
+    }
+
+    pub fn claimed_roles(&self) -> impl Iterator<Item = &str> {
+        self.id.split('\n').skip(1)
+    }
+
+    /// The ID without the claimed roles, which may differ from one JWT to the next.
+    #[must_use]
+    pub fn stable_id(&self) -> &str {
+        self.id.split('\n').next().unwrap_or_default()
+    }
 }
 
 /// What a user authenticated with, so that a newer cluster state can tell whether it is still valid.

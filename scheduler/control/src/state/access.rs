@@ -1,55 +1,220 @@
-//! What one user may do in one state: the role, and the grants on top of it.
+//! What one user may do in one state: the built-in role, and the grants to the user, to its roles and to `PUBLIC`.
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_core::{
     error::{Error, Result},
-    identity::{Identity, Role},
+    identity::{ADMIN, Identity, Role},
 };
 
 use super::{
     cluster::{ClusterState, TableName},
-    grants::{Privilege, Securable, UserGrants},
+    column_grants::{ColumnGrant, ColumnGrants},
+    file_readers::EVERYONE,
+    grants::{Grants, Privilege, Securable, UserGrants},
+    owners::{NOBODY, Owned, Owners},
+    roles::no_role,
+    users::Accounts,
     written::Written,
 };
 
-/// The role and the grants of a user.
+/// The roles and the grants of a user.
 #[derive(Debug, Clone)]
 pub struct Access {
-    user: String,
+    key: AccessKey,
     /// The cluster state has the user.
     is_stored: bool,
+    /// The roles that a JWT names.
+    claimed: Vec<String>,
+    /// Of each inherited role, and of `PUBLIC`.
+    grants: Vec<Arc<UserGrants>>,
+    columns: Arc<ColumnGrants>,
+    owners: Arc<Owners>,
+}
+
+/// Who asks. At one [`AccessVersion`], clients with equal keys may do the same.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct AccessKey {
+    user: String,
     role: Option<Role>,
-    grants: Arc<UserGrants>,
+    /// Whose privileges it has, its own name included.
+    inherited: BTreeSet<String>,
+    bypasses_policies: bool,
+}
+
+/// Equal for two states only if they have the same users, roles, grants and owners.
+///
+/// It compares allocations, which it keeps alive. A counter would repeat in the states that transactions derive.
+#[derive(Clone)]
+pub struct AccessVersion {
+    accounts: Accounts,
+    grants: Grants,
+}
+
+impl PartialEq for AccessVersion {
+    fn eq(&self, other: &Self) -> bool {
+        let (own, theirs) = (&self.accounts, &other.accounts);
+        self.grants.is_same(&other.grants)
+            && Arc::ptr_eq(&own.users, &theirs.users)
+            && Arc::ptr_eq(&own.roles, &theirs.roles)
+            && Arc::ptr_eq(&own.columns, &theirs.columns)
+            && Arc::ptr_eq(&own.owners, &theirs.owners)
+    }
+}
+
+impl std::fmt::Debug for AccessVersion {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AccessVersion").finish_non_exhaustive()
+    }
+}
+
+#[doc(hidden)]
+impl Access {
+    #[must_use]
+    pub fn key(&self) -> AccessKey {
+        self.key.clone()
+    }
+
+    /// Whether the user is this role or has its privileges. Everyone has those of `PUBLIC`.
+    #[must_use]
+    pub fn inherits(&self, role: &str) -> bool {
+        role == EVERYONE || self.key.inherited.contains(role)
+    }
+
+    /// Admins and roles with `BYPASSRLS` do, even where row security is forced.
+    #[must_use]
+    pub fn bypasses_policies(&self) -> bool {
+        self.key.bypasses_policies || self.has_role(Role::Admin)
+    }
+
+    /// Whether the user is an admin, or owns a table or view. Its creator does while having the role write.
+    #[must_use]
+    pub fn owns(&self, name: &TableName) -> bool {
+        self.has_role(Role::Admin) || name.is_temporary() || self.is_assigned_owner(name) || self.is_creator(name)
+    }
+
+    /// Whether the user owns a table or view other than by the role write.
+    #[must_use]
+    pub fn is_assigned_owner(&self, name: &TableName) -> bool {
+        self.is_granted(&(Securable::Table(name.clone()), Privilege::Owner))
+    }
+
+    fn is_creator(&self, name: &TableName) -> bool {
+        self.is_recorded_owner(&Owned::Table(name.clone())) && self.has_role(Role::Write)
+    }
+
+    fn is_recorded_owner(&self, object: &Owned) -> bool {
+        self.owners.of(object).is_some_and(|owner| self.key.inherited.contains(owner))
+    }
+
+    /// As [`owns`](Self::owns), also for schemas, sequences and types. A function names its owner itself.
+    #[must_use]
+    pub fn owns_object(&self, object: &Owned) -> bool {
+        match object {
+            Owned::Table(name) => self.owns(name),
+            _ => self.has_role(Role::Admin) || self.is_recorded_owner(object),
+        }
+    }
+
+    fn is_granted(&self, grant: &(Securable, Privilege)) -> bool {
+        self.grants.iter().any(|grants| grants.contains(grant))
+    }
+
+    fn all_grants(&self) -> impl Iterator<Item = &(Securable, Privilege)> {
+        self.grants.iter().flat_map(|grants| grants.iter())
+    }
+
+    fn has_column_grant(&self, name: &TableName, is_meant: &dyn Fn(&ColumnGrant) -> bool) -> bool {
+        self.columns.on(name).any(|grant| is_meant(grant) && self.inherits(&grant.grantee))
+    }
+
+    /// Whether the user has a privilege on a column, or on all of its table.
+    #[must_use]
+    pub fn holds_on_column(&self, privilege: Privilege, name: &TableName, column: &str) -> bool {
+        self.holds(privilege, name)
+            || self.has_column_grant(name, &|grant| grant.privilege == privilege && grant.column == column)
+    }
+
+    #[must_use]
+    pub fn holds_on_any_column(&self, privilege: Privilege, name: &TableName) -> bool {
+        self.holds(privilege, name) || self.has_column_grant(name, &|grant| grant.privilege == privilege)
+    }
+
+    /// # Errors
+    /// `PermissionDenied`, naming the privilege and the column.
+    pub fn require_column(&self, privilege: Privilege, name: &TableName, column: &str) -> Result<()> {
+        let needs = || format!("{} on column {column} of table {name}", privilege.name());
+        self.unless(self.holds_on_column(privilege, name, column), needs)
+    }
+
+    /// # Errors
+    /// `PermissionDenied` without the privilege on the table or on one of its columns.
+    pub fn require_any_column(&self, privilege: Privilege, name: &TableName) -> Result<()> {
+        if self.holds_on_any_column(privilege, name) { Ok(()) } else { self.require(privilege, name) }
+    }
+
+    /// Whether listings show a column: with any privilege on it, or on all of its table.
+    #[must_use]
+    pub fn sees_column(&self, name: &TableName, column: &str) -> bool {
+        self.sees_all_columns(name) || self.has_column_grant(name, &|grant| grant.column == column)
+    }
+
+    #[must_use]
+    pub fn sees_all_columns(&self, name: &TableName) -> bool {
+        Privilege::OF_TABLES.iter().any(|privilege| self.holds(*privilege, name))
+    }
+
+    /// `USAGE`, `SELECT` or `UPDATE` on a sequence. On its schema, `INSERT` stands for `USAGE`.
+    #[must_use]
+    pub fn holds_on_sequence(&self, privilege: Privilege, name: &TableName) -> bool {
+        let on_schema = if privilege == Privilege::Usage { Privilege::Insert } else { privilege };
+        self.holds_on_schema(on_schema, &name.schema)
+            || name.is_temporary()
+            || self.is_granted(&(Securable::Table(name.clone()), privilege))
+            || self.is_recorded_owner(&Owned::Sequence(name.clone()))
+    }
+
+    /// The roles that the user's JWT names.
+    #[must_use]
+    pub fn claimed_roles(&self) -> &[String] {
+        &self.claimed
+    }
 }
 
 impl Access {
     /// That of the scheduler itself, and of all clients without authentication.
     #[must_use]
     pub fn unrestricted() -> Self {
-        Self { user: String::new(), is_stored: false, role: Some(Role::Admin), grants: Arc::default() }
+        Self {
+            key: AccessKey { role: Some(Role::Admin), ..AccessKey::default() },
+            is_stored: false,
+            claimed: Vec::new(),
+            grants: Vec::new(),
+            columns: Arc::default(),
+            owners: Arc::default(),
+        }
     }
 
-    /// The user's name.
+    /// The user's name; after `SET ROLE`, that of the role.
     #[must_use]
     pub fn user(&self) -> &str {
-        &self.user
+        &self.key.user
     }
 
-    /// The name under which the user can have grants.
+    /// The user's name, if the cluster state has the user.
     pub(super) fn stored_user(&self) -> Option<&str> {
-        self.is_stored.then_some(self.user.as_str())
+        self.is_stored.then_some(self.user())
     }
 
     /// Whether the user has this role or a higher one.
     #[must_use]
     pub fn has_role(&self, role: Role) -> bool {
-        self.role >= Some(role)
+        self.key.role >= Some(role)
     }
 
-    /// Whether the user has a privilege on a table or view. A session reaches only its own temporary tables.
+    /// Whether the user has a privilege on all of a table or view. A session reaches only its own temporary tables.
     #[must_use]
     pub fn holds(&self, privilege: Privilege, name: &TableName) -> bool {
-        let granted = |privilege| self.grants.contains(&(Securable::Table(name.clone()), privilege));
+        let granted = |privilege| self.is_granted(&(Securable::Table(name.clone()), privilege));
         self.holds_on_schema(privilege, &name.schema)
             || name.is_temporary()
             || granted(privilege)
@@ -59,7 +224,9 @@ impl Access {
     /// Whether the user has a privilege on all of a schema.
     #[must_use]
     pub fn holds_on_schema(&self, privilege: Privilege, schema: &str) -> bool {
-        self.has_role(role_with(privilege)) || self.grants.contains(&(Securable::Schema(schema.to_owned()), privilege))
+        self.has_role(role_with(privilege))
+            || self.is_granted(&(Securable::Schema(schema.to_owned()), privilege))
+            || (Privilege::OF_SCHEMAS.contains(&privilege) && self.is_recorded_owner(&Owned::Schema(schema.to_owned())))
     }
 
     /// Whether the user may replace or drop a function.
@@ -67,26 +234,37 @@ impl Access {
     #[must_use]
     pub fn may_drop_function(&self, function: &super::functions::Function) -> bool {
         self.holds_on_schema(Privilege::Drop, &function.name.schema)
-            || (self.is_stored && function.owner.as_ref() == Some(&self.user))
+            || function.owner.as_deref().is_some_and(|owner| self.inherits(owner))
     }
 
     /// Whether the user may create tables in some schema, and so temporary ones too.
     #[must_use]
     pub fn may_create(&self) -> bool {
-        self.has_role(Role::Write) || self.grants.iter().any(|(_, privilege)| *privilege == Privilege::Create)
+        self.has_role(Role::Write)
+            || self.all_grants().any(|(_, privilege)| *privilege == Privilege::Create)
+            || self.owners.iter().any(|(object, owner)| matches!(object, Owned::Schema(_)) && self.inherits(owner))
     }
 
-    /// Whether listings show a table or view, and its columns: with any privilege on it.
+    /// Whether listings show a table or view: with any privilege on it, or on one of its columns.
     #[must_use]
     pub fn sees(&self, name: &TableName) -> bool {
-        Privilege::OF_TABLES.iter().any(|privilege| self.holds(*privilege, name))
+        self.sees_all_columns(name) || self.has_column_grant(name, &|_| true)
     }
 
     /// Whether listings show a schema: with any privilege on it or in it.
     #[must_use]
     pub fn sees_schema(&self, schema: &str) -> bool {
         self.has_role(Role::Read)
-            || self.grants.iter().any(|(object, _)| match object {
+            || self.columns.iter().any(|(table, grant)| table.schema == schema && self.inherits(&grant.grantee))
+            || self.owners.iter().any(|(object, owner)| {
+                self.inherits(owner)
+                    && match object {
+                        Owned::Schema(name) => name == schema,
+                        Owned::Table(_) => false,
+                        other => other.schema() == Some(schema),
+                    }
+            })
+            || self.all_grants().any(|(object, _)| match object {
                 Securable::Schema(name) => name == schema,
                 Securable::Table(name) => name.schema == schema,
             })
@@ -120,7 +298,9 @@ impl Access {
     pub fn unless(&self, is_allowed: bool, needs: impl FnOnce() -> String) -> Result<()> {
         match is_allowed {
             true => Ok(()),
-            false => Err(Error::permission_denied(format!("permission denied: user {} needs {}", self.user, needs()))),
+            false => {
+                Err(Error::permission_denied(format!("permission denied: user {} needs {}", self.user(), needs())))
+            }
         }
     }
 }
@@ -146,36 +326,139 @@ impl ClusterState {
     /// `Unauthenticated` if its user or credential is gone.
     pub fn access(&self, identity: &Identity) -> Result<Access> {
         let role = self.current_role(identity)?;
-        // The built-in user and the subjects of JWTs are not stored, and have only a role.
+        // The built-in user and the subjects of JWTs are not stored.
         let is_stored = self.user(&identity.name).is_some_and(|user| user.id == identity.id);
-        let grants = self.grants.of(&identity.name).filter(|_| is_stored).cloned().unwrap_or_default();
-        Ok(Access { user: identity.name.clone(), is_stored, role, grants })
+        let is_known = is_stored || identity.id == ADMIN || self.is_subject(&identity.name);
+        // A claim cannot make its subject a user.
+        let is_group = |name: &&str| !self.role_attributes(name).can_login;
+        let claimed = identity.claimed_roles().filter(is_group).map(str::to_owned).collect();
+        Ok(Access { is_stored, ..self.assemble(&identity.name, role, is_known, claimed) })
     }
 
-    /// Checks that a user may read a table or view. A view that a user without the role write created needs that user
-    /// to still read what it reads, or it would outlast a `REVOKE`. The role read may read all of that anyway.
+    /// With `is_known`, the grants to the name count.
+    fn assemble(&self, name: &str, own: Option<Role>, is_known: bool, claimed: Vec<String>) -> Access {
+        let first = is_known.then_some(name).into_iter().chain(claimed.iter().map(String::as_str));
+        let inherited = self.roles_above(first.collect(), true);
+        // As PostgreSQL's `SUPERUSER`, the role admin is not inherited.
+        let of_groups = inherited.iter().filter_map(|group| self.user(group)?.role).filter(|role| *role != Role::Admin);
+        let role = own.max(of_groups.max());
+        let grantees = inherited.iter().map(String::as_str).chain([EVERYONE]);
+        let grants = grantees.filter_map(|grantee| self.grants.of(grantee).cloned()).collect();
+        let bypasses_policies = is_known && self.role_attributes(name).bypasses_policies;
+        Access {
+            key: AccessKey { user: name.to_owned(), role, inherited, bypasses_policies },
+            is_stored: self.user(name).is_some(),
+            claimed,
+            grants,
+            columns: Arc::clone(&self.accounts.columns),
+            owners: Arc::clone(&self.accounts.owners),
+        }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn access_version(&self) -> AccessVersion {
+        AccessVersion { accounts: self.accounts.clone(), grants: self.grants.clone() }
+    }
+
+    /// The user and all roles that it is a member of, also without inheriting from them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn memberships_of(&self, access: &Access) -> BTreeSet<String> {
+        self.roles_above(access.key.inherited.iter().map(String::as_str).collect(), false)
+    }
+
+    /// Whether a user may become a role with `SET ROLE`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_member(&self, access: &Access, role: &str) -> bool {
+        access.has_role(Role::Admin) || self.memberships_of(access).contains(role)
+    }
+
+    /// Whether a user may grant and revoke a role. Only admins pass on one that leads to the role admin.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_grant_role(&self, access: &Access, role: &str) -> bool {
+        let is_admin = |name: &String| self.user(name).is_some_and(|user| user.role == Some(Role::Admin));
+        access.has_role(Role::Admin)
+            || (self.administer(&self.memberships_of(access), role)
+                && !self.roles_above(vec![role], false).iter().any(is_admin))
+    }
+
+    /// What a user may do after `SET ROLE`.
+    ///
+    /// # Errors
+    /// `NotFound`; `PermissionDenied` unless the user is a member.
+    #[doc(hidden)]
+    pub fn assume_role(&self, access: Access, role: &str) -> Result<Access> {
+        if access.user() == role {
+            return Ok(access);
+        }
+        if !self.has_role(role) {
+            return Err(no_role(role));
+        }
+        access.unless(self.is_member(&access, role), || format!("to be a member of role {role}"))?;
+        Ok(self.access_of(role))
+    }
+
+    /// Checks that a user may read all of a table or view. A view that a user without the role write owns needs that
+    /// user to still read what it reads, or it would outlast a `REVOKE`. The role read may read all of that anyway.
     ///
     /// # Errors
     /// `PermissionDenied`.
     pub fn check_read(&self, access: &Access, name: &TableName) -> Result<()> {
         access.require(Privilege::Select, name)?;
+        self.check_view_owners(access, name)
+    }
+
+    /// As [`check_read`](Self::check_read), but one column is enough. The binder checks those that are used.
+    ///
+    /// # Errors
+    /// `PermissionDenied`.
+    #[doc(hidden)]
+    pub fn check_read_some(&self, access: &Access, name: &TableName) -> Result<()> {
+        access.require_any_column(Privilege::Select, name)?;
+        self.check_view_owners(access, name)
+    }
+
+    fn check_view_owners(&self, access: &Access, name: &TableName) -> Result<()> {
         if access.has_role(Role::Read) {
             return Ok(());
         }
         let (mut pending, mut seen) = (vec![name.clone()], BTreeSet::new());
         while let Some(name) = pending.pop() {
             let Some(view) = self.view(&name).filter(|_| seen.insert(name.clone())) else { continue };
-            let mut owners = self.owners(&name);
+            let mut owners: Vec<Access> = self.granted_owners(&name).map(|user| self.access_of(user)).collect();
             if name.is_temporary() {
                 owners.push(access.clone());
             }
             for read in view.reads.iter().filter(|read| self.has_relation(read)) {
-                let checked = owners.iter().try_for_each(|owner| owner.require(Privilege::Select, read));
+                let checked = owners.iter().try_for_each(|owner| owner.require_any_column(Privilege::Select, read));
                 checked.map_err(|error| error.context(&format!("view {name} reads with its owner's privileges")))?;
                 pending.push(read.clone());
             }
         }
         Ok(())
+    }
+
+    /// With whose rights a view reads. `None` for a temporary one, which reads with the caller's.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn view_access(&self, name: &TableName) -> Option<Access> {
+        if name.is_temporary() {
+            return None;
+        }
+        if let Some(owner) = self.granted_owners(name).next() {
+            return Some(self.access_of(owner));
+        }
+        let Some(creator) = self.accounts.owners.of(&Owned::Table(name.clone())) else {
+            return Some(Access::unrestricted());
+        };
+        // Its creator had the role write, and it outlasts that.
+        let mut access = self.access_of(creator);
+        let least = if creator == NOBODY { Role::Read } else { Role::Write };
+        access.key.role = access.key.role.max(Some(least));
+        Some(access)
     }
 
     /// Checks that a user may read local files with `what`.
@@ -184,30 +467,16 @@ impl ClusterState {
     /// `PermissionDenied`.
     #[doc(hidden)]
     pub fn check_read_files(&self, access: &Access, what: &str) -> Result<()> {
-        let is_granted = self.accounts.file_readers.include(access.is_stored.then_some(access.user.as_str()));
+        let is_granted = self.file_readers().any(|reader| access.inherits(reader));
         access.unless(is_granted || access.has_role(Role::Admin), || format!("the privilege READ FILES for {what}"))
     }
 
-    /// What a stored user may do; nothing if there is none of this name.
+    /// What a user or role may do; only what `PUBLIC` may if there is none of this name.
     #[doc(hidden)]
     #[must_use]
     pub fn access_of(&self, name: &str) -> Access {
-        let grants =
-            self.grants.by_user().find(|(user, _)| user.as_str() == name).map(|(_, grants)| Arc::clone(grants));
-        let role = self.user(name).and_then(|user| user.role);
-        Access { user: name.to_owned(), is_stored: true, role, grants: grants.unwrap_or_default() }
-    }
-
-    fn owners(&self, name: &TableName) -> Vec<Access> {
-        let owned = (Securable::Table(name.clone()), Privilege::Owner);
-        let owners = self.grants.by_user().filter(|(_, grants)| grants.contains(&owned));
-        let access = |(user, grants): (&String, &Arc<UserGrants>)| Access {
-            user: user.clone(),
-            is_stored: true,
-            role: self.user(user).and_then(|user| user.role),
-            grants: Arc::clone(grants),
-        };
-        owners.map(access).collect()
+        let role = if name == ADMIN { Some(Role::Admin) } else { self.user(name).and_then(|user| user.role) };
+        self.assemble(name, role, self.has_role(name), Vec::new())
     }
 
     /// The part of the state that system tables and listings may show a user who is not an admin.
@@ -215,8 +484,9 @@ impl ClusterState {
     pub fn visible_to(&self, access: &Access) -> Self {
         let sees = |name: &TableName| !name.is_temporary() && access.sees(name);
         let mut visible = self.clone();
-        visible.grants = self.grants.filtered(&|user, _| access.is_stored && user == access.user);
-        visible.accounts = self.accounts.only(Some(access.user.as_str()).filter(|_| access.is_stored));
+        visible.grants = self.grants.filtered(&|user, _| access.inherits(user));
+        visible.accounts = self.accounts.only(access);
+        visible.undo.dropped.values_mut().for_each(|dropped| dropped.show_only_to(access));
         visible.tables.retain(|_, table| sees(&table.name));
         if !access.has_role(Role::Read) {
             visible.awaited.retain(|name, _| sees(&TableName::of_dataset(name)));

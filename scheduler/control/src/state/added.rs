@@ -25,6 +25,8 @@ pub enum AddedCommand {
         checkpoints: Vec<super::NewCheckpoint>,
     },
     Functions(super::functions::FunctionChange),
+    /// Changes of roles, owners and privileges: all or none.
+    Access(Vec<super::roles::AccessChange>),
     #[cfg(test)]
     Probe(super::tests::added::Probe),
 }

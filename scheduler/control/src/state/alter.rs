@@ -271,6 +271,9 @@ impl ClusterState {
     pub(super) fn follow_column(&mut self, id: TableId, part: &ColumnChange) {
         self.alter_comments(id, part);
         self.alter_foreign_keys(id, part);
+        if let Some(name) = self.tables.get(&id).map(|table| table.name.clone()) {
+            self.alter_column_grants(&name, part);
+        }
     }
 
     /// Makes a change of columns the next version of a table and of its partitions. Names elsewhere stay as they are.

@@ -79,6 +79,7 @@ impl ClusterState {
                     self.record_checkpoints(table, &location, &checkpoints);
                     Ok(Outcome::Done.into())
                 }
+                super::AddedCommand::Access(changes) => self.change_access(changes, now_ms).map(AnyOutcome::from),
                 super::AddedCommand::Functions(change) => self.change_functions(change).map(AnyOutcome::from),
                 #[cfg(test)]
                 super::AddedCommand::Probe(probe) => probe.apply(self),

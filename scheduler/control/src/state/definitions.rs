@@ -12,8 +12,8 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AnyCommand, ClusterState, Command, CommentTarget, ForeignKey, GrantChange, NewTable, ObjectChange, Outcome,
-    Privilege, Securable, Table, TableName, TransactionPart, ViewRead, WriteRequest, WrittenRecord,
+    AnyCommand, ClusterState, Command, CommentTarget, ForeignKey, NewTable, ObjectChange, Outcome, Table, TableName,
+    TransactionPart, ViewRead, WriteRequest, WrittenRecord,
     apply::Applied,
     undo::{Rebuilt, Stamp},
 };
@@ -183,8 +183,9 @@ impl ClusterState {
                 self.record_replacement(table, &name);
                 self.name_pending(table, &name, or_replace)?;
                 let Some(owner) = owner else { return Ok(()) };
-                let (privileges, objects) = ([Privilege::Owner].into(), [Securable::Table(name)].into());
-                self.change_grants(&GrantChange { revoke: false, privileges, objects, users: [owner].into() }).map(drop)
+                self.check_creator(&owner)?;
+                self.record_creator(&owner, &name);
+                Ok(())
             }
             Step::Rebuild { table, former, params_version } => {
                 let replaced = self.existing_table(former)?;

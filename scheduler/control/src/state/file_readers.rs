@@ -29,14 +29,15 @@ impl FileReaders {
         self.0.len() == 1 && self.0.contains(EVERYONE)
     }
 
-    /// `user` is `None` for a client that is no stored user.
-    pub(super) fn include(&self, user: Option<&str>) -> bool {
-        self.0.contains(EVERYONE) || user.is_some_and(|user| self.0.contains(user))
+    /// Without the grants to other users.
+    pub(super) fn only(&self, is_shown: &dyn Fn(&str) -> bool) -> Self {
+        Self(Arc::new(self.0.iter().filter(|name| is_shown(name)).cloned().collect()))
     }
 
-    /// Without the grants to other users.
-    pub(super) fn only(&self, user: Option<&str>) -> Self {
-        Self(Arc::new(user.into_iter().chain([EVERYONE]).filter_map(|name| self.0.get(name).cloned()).collect()))
+    pub(super) fn rename(&mut self, user: &str, to: &str) {
+        if Arc::make_mut(&mut self.0).remove(user) {
+            Arc::make_mut(&mut self.0).insert(to.to_owned());
+        }
     }
 
     pub(super) fn remove(&mut self, user: &str) {
@@ -52,7 +53,9 @@ impl ClusterState {
     }
 
     pub(super) fn grant_read_files(&mut self, revoke: bool, users: Vec<String>) -> Applied {
-        if let Some(user) = users.iter().find(|user| *user != EVERYONE && self.user(user).is_none()) {
+        if let Some(user) =
+            users.iter().find(|user| *user != EVERYONE && self.user(user).is_none() && !self.is_subject(user))
+        {
             return Err(
                 Error::not_found(format!("user {user} does not exist")).in_postgresql(Refinement::UnknownObject)
             );

@@ -50,7 +50,7 @@ pub struct Function {
     /// `SELECT` and the expression, in the form that a view stores.
     pub sql: String,
     pub bindings: Bindings,
-    /// Its creator, if that user lacked the role write.
+    /// Without one it belongs to the admins.
     pub owner: Option<String>,
 }
 
@@ -238,7 +238,7 @@ impl ClusterState {
             return Err(no_schema(&function.name.schema));
         }
         self.check_calls(&function.bindings)?;
-        function.owner = function.owner.filter(|owner| self.user(owner).is_some());
+        function.owner = function.owner.filter(|owner| self.has_role(owner));
         match self.place_of_function(&function.signature()) {
             Ok(at) => {
                 let former = &self.functions()[at];
@@ -318,12 +318,18 @@ impl ClusterState {
         self.functions_mut().retain(|function| !functions.contains(&function.signature()));
     }
 
-    /// A later user of this name must not own them.
-    pub(super) fn disown_functions(&mut self, user: &str) {
+    pub(super) fn set_function_owner(&mut self, signature: &Signature, owner: &str) {
+        if let Ok(at) = self.place_of_function(signature) {
+            Arc::make_mut(&mut self.functions_mut()[at]).owner = Some(owner.to_owned());
+        }
+    }
+
+    /// Gives a user's functions to another name or to nobody: a later user of this name must not own them.
+    pub(super) fn rename_function_owner(&mut self, user: &str, to: Option<&str>) {
         let is_owned = |function: &Function| function.owner.as_deref() == Some(user);
         if self.functions().iter().any(|function| is_owned(function)) {
             for function in self.functions_mut().iter_mut().filter(|function| is_owned(function)) {
-                Arc::make_mut(function).owner = None;
+                Arc::make_mut(function).owner = to.map(str::to_owned);
             }
         }
     }

@@ -8,7 +8,10 @@ use std::{
     sync::Arc,
 };
 
-use ancho_core::error::{Error, Refinement};
+use ancho_core::{
+    error::{Error, Refinement},
+    release::ClusterVersion,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -16,6 +19,8 @@ use super::{
     apply::{AnyApplied, Applied},
     cluster::{ClusterState, TableName},
     command::Outcome,
+    owners::Owned,
+    users::{Accounts, no_user},
 };
 
 /// Most grants in a cluster, counting each privilege.
@@ -121,12 +126,24 @@ impl Grants {
         self.0.iter()
     }
 
-    fn of_mut(&mut self, user: &str) -> &mut UserGrants {
+    pub(super) fn of_mut(&mut self, user: &str) -> &mut UserGrants {
         Arc::make_mut(Arc::make_mut(&mut self.0).entry(user.to_owned()).or_default())
     }
 
-    /// Those that `keep` is true for.
+    /// Whether both are the same allocation, and so equal.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    pub(super) fn rename_user(&mut self, user: &str, to: &str) {
+        super::roles::rename_key(Arc::make_mut(&mut self.0), user, Some(to));
+    }
+
+    /// Those that `keep` is true for; the same allocation if that is all, since the access version compares it.
     pub(super) fn filtered(&self, keep: &dyn Fn(&str, &(Securable, Privilege)) -> bool) -> Self {
+        if self.0.iter().all(|(user, grants)| grants.iter().all(|grant| keep(user, grant))) {
+            return self.clone();
+        }
         let kept = self.0.iter().filter_map(|(user, grants)| {
             let kept: UserGrants = grants.iter().filter(|grant| keep(user, grant)).cloned().collect();
             (!kept.is_empty()).then(|| (user.clone(), Arc::new(kept)))
@@ -134,8 +151,11 @@ impl Grants {
         Self(Arc::new(kept.collect()))
     }
 
-    pub(super) fn rename(&mut self, from: &TableName, to: &TableName) {
+    fn rename(&mut self, from: &TableName, to: &TableName) {
         let from = Securable::Table(from.clone());
+        if self.0.values().all(|grants| grants.iter().all(|(object, _)| *object != from)) {
+            return;
+        }
         for grants in Arc::make_mut(&mut self.0).values_mut() {
             let moved: Vec<_> = grants.iter().filter(|(object, _)| *object == from).cloned().collect();
             for grant in moved {
@@ -166,7 +186,7 @@ impl ClusterState {
 
     pub(super) fn change_grants(&mut self, change: &GrantChange) -> Applied {
         let GrantChange { revoke, privileges, objects, users } = change;
-        if let Some(user) = users.iter().find(|user| self.user(user).is_none()) {
+        if let Some(user) = users.iter().find(|user| !self.takes_grants(user)) {
             return Err(
                 Error::not_found(format!("user {user} does not exist")).in_postgresql(Refinement::UnknownObject)
             );
@@ -176,6 +196,14 @@ impl ClusterState {
             return Err(Error::not_found(format!("{object} does not exist")));
         }
         if *revoke {
+            for user in users.iter().filter(|_| privileges.contains(&Privilege::Owner)) {
+                self.orphan_views(user, &|object| objects.contains(object));
+            }
+            self.retain_column_grants(&|table, grant| {
+                !(users.contains(&grant.grantee)
+                    && privileges.contains(&grant.privilege)
+                    && objects.contains(&Securable::Table(table.clone())))
+            });
             self.grants = self.grants.filtered(&|user, (object, privilege)| {
                 !(users.contains(user) && objects.contains(object) && privileges.contains(privilege))
             });
@@ -191,40 +219,55 @@ impl ClusterState {
         Ok(Outcome::Done)
     }
 
-    fn check_room_for(&self, more: usize) -> Result<(), Error> {
+    fn takes_grants(&self, name: &str) -> bool {
+        self.user(name).is_some() || (self.cluster_version >= ClusterVersion::V4 && self.has_grantee(name))
+    }
+
+    /// Moves the grants and the owner of a table or view to its new name.
+    pub(super) fn rename_grants(&mut self, from: &TableName, to: &TableName) {
+        self.grants.rename(from, to);
+        self.accounts.columns.rename(from, to);
+        self.accounts.owners.rename(&Owned::Table(from.clone()), &Owned::Table(to.clone()));
+    }
+
+    pub(super) fn check_creator(&self, user: &str) -> Result<(), Error> {
+        if self.user(user).is_none() && !self.is_subject(user) {
+            return Err(no_user(user));
+        }
+        self.check_room_for(1)
+    }
+
+    pub(super) fn check_room_for(&self, more: usize) -> Result<(), Error> {
+        let more = more.saturating_add(self.column_grants().count());
         if self.grants.0.values().map(|grants| grants.len()).sum::<usize>().saturating_add(more) > MAX_GRANTS {
             return Err(Error::invalid(format!("a cluster can have at most {MAX_GRANTS} grants; grant on schemas")));
         }
         Ok(())
     }
 
-    /// Applies a command that may create `name`, and makes `user` the owner if it does. Who replaces a view becomes
-    /// its owner too, since a view reads with its owner's privileges.
+    /// Applies a command that may create `name`, and makes `user` the owner if it does. The same holds for
+    /// replacing a view.
     pub(super) fn create_owned(&mut self, user: &str, name: TableName, command: AnyCommand, now_ms: u64) -> AnyApplied {
-        if self.user(user).is_none() {
-            return Err(
-                Error::not_found(format!("user {user} does not exist")).in_postgresql(Refinement::UnknownObject)
-            );
-        }
-        self.check_room_for(1)?;
+        self.check_creator(user)?;
         let former_view = self.view(&name).cloned();
         let object = Securable::Table(name.clone());
         let existed = self.has_securable(&object);
         let outcome = self.execute_any(command, now_ms)?;
         if self.has_securable(&object) && (!existed || self.view(&name) != former_view.as_ref()) {
-            self.grants.of_mut(user).insert((object, Privilege::Owner));
+            self.record_creator(user, &name);
         }
         Ok(outcome)
     }
 
     pub(super) fn forget_grants(&mut self, user: &str) {
+        self.orphan_views(user, &|_| true);
         Arc::make_mut(&mut self.grants.0).remove(user);
-        self.disown_functions(user);
+        self.rename_function_owner(user, None);
     }
 
     /// A number that falls whenever something that has grants is dropped.
     pub(super) fn count_securables(&self) -> usize {
-        if self.grants.is_empty() {
+        if self.grants.is_empty() && self.accounts.columns.is_empty() && self.accounts.owners.is_empty() {
             return 0;
         }
         self.listed().count() + self.awaited.len() + self.views().count() + self.schema_names().count()
@@ -235,7 +278,11 @@ impl ClusterState {
         let kept = self.grants.filtered(&|_, (object, _)| {
             matches!(object, Securable::Table(name) if tables.contains(name)) || self.has_securable(object)
         });
-        self.grants = kept;
+        let columns = self.accounts.columns.filtered(&|name, _| tables.contains(name) || self.has_relation(name));
+        let owners = self.accounts.owners.filtered(&|object, _| {
+            matches!(object, Owned::Table(name) if tables.contains(name)) || self.has_owned(object)
+        });
+        (self.grants, self.accounts.columns, self.accounts.owners) = (kept, columns, owners);
     }
 
     /// The grants of now for a transaction that reads `snapshot`. A new grant on a name does not open the table that
@@ -244,15 +291,42 @@ impl ClusterState {
         if Arc::ptr_eq(&self.grants.0, &snapshot.grants.0) {
             return self.grants.clone();
         }
-        let changed: BTreeSet<&TableName> = snapshot
-            .listed()
-            .filter(|old| self.tables.get(&old.id).is_none_or(|now| now.name != old.name))
-            .map(|old| &old.name)
-            .chain(snapshot.views().filter(|old| self.view(&old.name) != Some(*old)).map(|old| &old.name))
-            .collect();
+        let changed = self.names_changed_since(snapshot);
         self.grants.filtered(&|user, grant| {
             !matches!(&grant.0, Securable::Table(name) if changed.contains(name))
                 || snapshot.grants.of(user).is_some_and(|former| former.contains(grant))
         })
+    }
+
+    /// The same for column grants and owners. A renamed column counts as a change too.
+    pub(super) fn accounts_as_of(&self, snapshot: &Self) -> Accounts {
+        let (mut accounts, former) = (self.accounts.clone(), &snapshot.accounts);
+        let has_same_columns = Arc::ptr_eq(&accounts.columns, &former.columns);
+        if has_same_columns && Arc::ptr_eq(&accounts.owners, &former.owners) && self.grants.is_same(&snapshot.grants) {
+            return accounts;
+        }
+        let changed = self.names_changed_since(snapshot);
+        accounts.columns = accounts.columns.filtered(&|table, grant| {
+            has_same_columns
+                || former.columns.on(table).any(|own| own == grant)
+                || (!changed.contains(table) && self.columns_of(table) == snapshot.columns_of(table))
+        });
+        for name in changed {
+            let object = Owned::Table(name.clone());
+            // The former view must not lose its owner, or it would read as an admin.
+            let owner = snapshot.owner(&object).filter(|_| snapshot.view(name).is_some());
+            accounts.owners.set(&object, former.owners.of(&object).or(owner));
+        }
+        accounts
+    }
+
+    /// The names of `snapshot` that stand for something else now, or for nothing.
+    fn names_changed_since<'a>(&self, snapshot: &'a Self) -> BTreeSet<&'a TableName> {
+        snapshot
+            .listed()
+            .filter(|old| self.tables.get(&old.id).is_none_or(|now| now.name != old.name))
+            .map(|old| &old.name)
+            .chain(snapshot.views().filter(|old| self.view(&old.name) != Some(*old)).map(|old| &old.name))
+            .collect()
     }
 }

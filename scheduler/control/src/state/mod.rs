@@ -18,6 +18,8 @@ mod backups;
 mod catalog;
 mod changes;
 mod cold;
+#[doc(hidden)]
+pub mod column_grants;
 mod comments;
 mod commit_log;
 mod constraints;
@@ -44,6 +46,8 @@ mod materialized;
 mod moves;
 mod numbered;
 mod outbox;
+mod owners;
+mod pairs;
 mod positions;
 mod reads;
 mod recovery;
@@ -52,6 +56,8 @@ mod refreshes;
 pub mod relayout;
 mod replicas;
 mod restore;
+#[doc(hidden)]
+pub mod roles;
 mod rooms;
 mod schemas;
 mod snapshots;
@@ -86,6 +92,8 @@ pub mod testing;
 pub(crate) mod tests;
 
 pub use access::Access;
+#[doc(hidden)]
+pub use access::{AccessKey, AccessVersion};
 #[doc(hidden)]
 pub use added::{AddedCommand, AddedOutcome};
 pub use alter::{Alteration, fixed_difference};
@@ -130,6 +138,8 @@ pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;
 pub use moves::{Move, MoveAction, MovePhase, MoveStep, NewMove, Relieves};
 pub use outbox::DeliveryReport;
+#[doc(hidden)]
+pub use owners::Owned;
 pub use partitions::Partitions;
 pub use positions::{PositionUpdate, Subscription};
 pub use reads::{MAX_RESERVATION_MS, ReadVersions, Reservation, ViewRead};

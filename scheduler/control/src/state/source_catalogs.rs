@@ -203,7 +203,7 @@ impl ClusterState {
                     let own = self.datasets_of_catalog(&name);
                     for dataset in datasets.iter().filter(|dataset| own.contains_key(*dataset)) {
                         if let Some(new) = self.renamed_member(&name, dataset).filter(|new| own.contains_key(new)) {
-                            self.grants.rename(&TableName::of_dataset(dataset), &TableName::of_dataset(&new));
+                            self.rename_grants(&TableName::of_dataset(dataset), &TableName::of_dataset(&new));
                         }
                         self.drop_member(dataset);
                     }

@@ -330,7 +330,7 @@ impl ClusterState {
         self.check_not_awaited(&to)?;
         check_move(name, &to)?;
         self.check_table_name(&to)?;
-        self.grants.rename(name, &to);
+        self.rename_grants(name, &to);
         if is_view {
             self.forget_dataset(name);
             self.abandon_copies(id);

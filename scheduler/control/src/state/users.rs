@@ -9,7 +9,15 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    apply::Applied, cluster::ClusterState, command::Outcome, file_readers::FileReaders, workload_classes::Classes,
+    access::Access,
+    apply::Applied,
+    cluster::ClusterState,
+    column_grants::ColumnGrants,
+    command::Outcome,
+    file_readers::FileReaders,
+    owners::Owners,
+    roles::{Roles, rename_key},
+    workload_classes::Classes,
 };
 
 /// Most users of a cluster.
@@ -54,25 +62,45 @@ pub struct ApiKey {
 /// Users and API keys, which the catalog in the object store has too.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Accounts {
-    users: Arc<BTreeMap<String, User>>,
+    pub(super) users: Arc<BTreeMap<String, User>>,
     /// By the key's SHA-256 digest.
     keys: Arc<BTreeMap<String, ApiKey>>,
     #[serde(default, skip_serializing_if = "FileReaders::is_default")]
     pub(super) file_readers: FileReaders,
     #[serde(default, skip_serializing_if = "Classes::is_empty")]
     pub(super) classes: Classes,
+    #[serde(default, skip_serializing_if = "Roles::is_empty")]
+    pub(super) roles: Arc<Roles>,
+    #[serde(default, skip_serializing_if = "ColumnGrants::is_empty")]
+    pub(super) columns: Arc<ColumnGrants>,
+    #[serde(default, skip_serializing_if = "Owners::is_empty")]
+    pub(super) owners: Arc<Owners>,
 }
 
 impl Accounts {
-    /// Without keys, and without other users than this one.
-    pub(super) fn only(&self, name: Option<&str>) -> Self {
-        let user = name.and_then(|name| Some((name.to_owned(), self.users.get(name)?.clone())));
-        let (file_readers, classes) = (self.file_readers.only(name), self.classes.only(name));
-        Self { users: Arc::new(user.into_iter().collect()), keys: Arc::default(), file_readers, classes }
+    /// Without keys, and without other users than this one and its roles.
+    pub(super) fn only(&self, access: &Access) -> Self {
+        let is_shown = |name: &str| access.inherits(name);
+        let users = self.users.iter().filter(|(name, _)| is_shown(name));
+        Self {
+            users: Arc::new(users.map(|(name, user)| (name.clone(), user.clone())).collect()),
+            keys: Arc::default(),
+            file_readers: self.file_readers.only(&is_shown),
+            classes: self.classes.only(access.stored_user()),
+            roles: Arc::new(self.roles.only(&is_shown)),
+            columns: self.columns.filtered(&|_, grant| is_shown(&grant.grantee)),
+            owners: self.owners.filtered(&|_, owner| is_shown(owner)),
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.users.is_empty() && self.keys.is_empty() && self.file_readers.is_default() && self.classes.is_empty()
+        self.users.is_empty()
+            && self.keys.is_empty()
+            && self.file_readers.is_default()
+            && self.classes.is_empty()
+            && self.roles.is_empty()
+            && self.columns.is_empty()
+            && self.owners.is_empty()
     }
 }
 
@@ -246,7 +274,7 @@ impl ClusterState {
             }
             Credential::ApiKey { digest } => self.api_key(digest).is_some() && (is_admin || user.is_some()),
         };
-        if !is_valid {
+        if !is_valid || !self.role_attributes(&identity.name).can_login {
             return Err(Error::unauthenticated("the credentials are no longer valid; log in again"));
         }
         Ok(user.map_or(identity.role, |user| user.role))
@@ -312,10 +340,29 @@ impl ClusterState {
         Arc::make_mut(&mut self.accounts.keys).retain(|_, key| key.user != name);
         Arc::make_mut(&mut self.tokens.revoked).remove(name);
         self.forget_grants(name);
+        self.rename_in_roles(name, None);
         self.accounts.file_readers.remove(name);
         self.accounts.classes.forget_user(name);
         self.forget_user_in_dropped(name);
         Ok(Outcome::Dropped { existed: true })
+    }
+
+    /// The user's tokens and connections end, since they carry the name.
+    pub(super) fn rename_user(&mut self, name: &str, to: &str) -> Result<()> {
+        let user = self.user(name).cloned().ok_or_else(|| no_user(name))?;
+        self.create_user(to.to_owned(), user, false)?;
+        Arc::make_mut(&mut self.accounts.users).remove(name);
+        for key in Arc::make_mut(&mut self.accounts.keys).values_mut().filter(|key| key.user == name) {
+            to.clone_into(&mut key.user);
+        }
+        rename_key(Arc::make_mut(&mut self.tokens.revoked), name, Some(to));
+        self.grants.rename_user(name, to);
+        self.rename_function_owner(name, Some(to));
+        self.rename_in_roles(name, Some(to));
+        self.accounts.file_readers.rename(name, to);
+        self.accounts.classes.rename_user(name, to);
+        self.rename_user_in_dropped(name, to);
+        Ok(())
     }
 
     fn create_key(&mut self, digest: String, key: ApiKey) -> Applied {
@@ -377,7 +424,7 @@ pub(super) fn check_name(of: &str, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn check_not_built_in(name: &str) -> Result<()> {
+pub(super) fn check_not_built_in(name: &str) -> Result<()> {
     if name == ADMIN {
         return Err(Error::invalid(
             "user admin is built in and cannot be altered or dropped; its password comes from --admin-password-file",

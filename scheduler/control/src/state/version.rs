@@ -57,6 +57,7 @@ impl AnyCommand {
             // No wildcard: the author of a new command has to decide.
             Self::Added(added) => match *added {
                 super::AddedCommand::WorkloadClasses(_)
+                | super::AddedCommand::Access(_)
                 | super::AddedCommand::Departures(_)
                 | super::AddedCommand::ExpireSnapshots { .. }
                 | super::AddedCommand::RecordCheckpoints { .. }

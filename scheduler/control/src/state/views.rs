@@ -194,7 +194,7 @@ impl ClusterState {
         self.check_view_name(&to, false)?;
         self.check_reads(&to, &view.reads)?;
         self.remove_view(name);
-        self.grants.rename(name, &to);
+        self.rename_grants(name, &to);
         self.insert_view(View { name: to, ..view });
         Ok(())
     }

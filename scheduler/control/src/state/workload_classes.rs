@@ -187,6 +187,12 @@ impl Classes {
         Ok(())
     }
 
+    pub(super) fn rename_user(&mut self, user: &str, to: &str) {
+        super::roles::rename_key(Arc::make_mut(&mut self.assigned), user, Some(to));
+        let renamed = |(class, own): &(String, String)| (class.clone(), if own == user { to } else { own }.to_owned());
+        self.granted = Arc::new(self.granted.iter().map(renamed).collect());
+    }
+
     fn remove(&mut self, name: &str) -> Result<()> {
         self.require(name)?;
         if built_in(name).is_some() {
@@ -268,11 +274,9 @@ impl ClusterState {
     pub fn check_workload_class(&self, access: &Access, name: &str) -> Result<()> {
         let classes = &self.accounts.classes;
         classes.require(name)?;
-        let is_granted = |user: &str| classes.granted.contains(&(name.to_owned(), user.to_owned()));
         let is_allowed = access.has_role(Role::Admin)
             || self.workload_class_of(access) == name
-            || is_granted(EVERYONE)
-            || access.stored_user().is_some_and(is_granted);
+            || classes.granted.iter().any(|(class, user)| class == name && access.inherits(user));
         access.unless(is_allowed, || format!("a grant of workload class {name}"))
     }
 

@@ -30,6 +30,7 @@ macro_rules! refinements {
 refinements! {
     ProtocolViolation = "08P01": "a message of a PostgreSQL client does not fit its statement",
     NotSupported = "0A000": "not supported",
+    BadGrant = "0LP01": "a grant is not possible, such as one that makes a role a member of itself",
     StringTooLong = "22001": "a string is too long for its `VARCHAR(n)`",
     NumberOutOfRange = "22003": "a number does not fit its type",
     DateTimeOverflow = "22008": "a field of a date or time is out of range",
@@ -58,6 +59,7 @@ refinements! {
     AmbiguousFunction = "42725": "several functions have the name",
     WrongObjectType = "42809": "a table stands for a view, or a view for a table",
     GeneratedAlways = "428C9": "a value is given for a generated column",
+    ReservedName = "42939": "the name of a role is reserved",
     UnknownTable = "42P01": "a column is qualified by a table that is not in `FROM`",
     DuplicateStatement = "42P05": "duplicate prepared statement",
     DuplicateSchema = "42P06": "the name of a schema is taken",
@@ -67,6 +69,7 @@ refinements! {
     Windowing = "42P20": "a window function is misplaced",
     MemoryContention = "53200": "internal: other queries hold the memory; the scheduler runs the statement again, or reports 53000",
     NotPopulated = "55000": "a materialized view has not been refreshed since `WITH NO DATA`",
+    ObjectInUse = "55006": "the object is in use, such as the current role",
     ReadOnlySetting = "55P02": "the setting cannot be changed",
     LockNotAvailable = "55P03": "a lock was not granted with `NOWAIT`, or within `lock_timeout`",
     Terminated = "57P01": "the session was ended by `pg_terminate_backend`, or has lost its locks",

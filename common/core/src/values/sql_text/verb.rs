@@ -88,6 +88,14 @@ statements! {
     CreateUser, Users, "CREATE USER", "[IF NOT EXISTS] name [PASSWORD 'text'] [ROLE read | write | admin | none]";
     AlterUser, Users, "ALTER USER", "name [PASSWORD 'text' | NULL] [ROLE read | write | admin | none]";
     DropUser, Users, "DROP USER", "[IF EXISTS] name";
+    CreateRole, Users, "CREATE ROLE", "name [LOGIN] [PASSWORD 'text'] [NOINHERIT] [BYPASSRLS] [IN ROLE role, …]";
+    AlterRole, Users, "ALTER ROLE", "name {[NO]LOGIN | [NO]INHERIT | [NO]BYPASSRLS | PASSWORD 'text'} … | RENAME TO name";
+    DropRole, Users, "DROP ROLE", "[IF EXISTS] name, …";
+    CreateGroup, Users, "CREATE GROUP", "name [USER member, …]";
+    AlterGroup, Users, "ALTER GROUP", "name {ADD | DROP} USER member, … | RENAME TO name";
+    DropGroup, Users, "DROP GROUP", "[IF EXISTS] name, …";
+    ReassignOwned, Command, "REASSIGN OWNED", "BY role, … TO role";
+    DropOwned, Command, "DROP OWNED", "BY role, … [CASCADE | RESTRICT]";
     CreateKey, Users, "CREATE API KEY", "name [FOR user] [EXPIRES IN '30 days' | VALID UNTIL 'timestamp']";
     DropKey, Users, "DROP API KEY", "[IF EXISTS] name";
     CreateSnapshot, Command, "CREATE SNAPSHOT", "OF table";

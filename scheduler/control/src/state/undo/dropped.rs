@@ -64,7 +64,12 @@ impl DroppedTable {
     /// Whether a user could have dropped it. Grants of today are on another table, even if the name is the same.
     #[must_use]
     pub fn is_managed_by(&self, access: &Access) -> bool {
-        access.has_role(Role::Write) || access.stored_user().is_some_and(|user| self.droppers.contains(user))
+        access.has_role(Role::Write) || self.droppers.iter().any(|user| access.inherits(user))
+    }
+
+    /// Forgets what it remembers of other users.
+    pub(in crate::state) fn show_only_to(&mut self, access: &Access) {
+        self.grants.retain(|user, _| access.inherits(user));
     }
 }
 
@@ -193,6 +198,15 @@ impl ClusterState {
         for dropped in self.undo.dropped.values_mut() {
             dropped.grants.remove(user);
             dropped.droppers.remove(user);
+        }
+    }
+
+    pub(in crate::state) fn rename_user_in_dropped(&mut self, user: &str, to: &str) {
+        for dropped in self.undo.dropped.values_mut() {
+            crate::state::roles::rename_key(&mut dropped.grants, user, Some(to));
+            if dropped.droppers.remove(user) {
+                dropped.droppers.insert(to.to_owned());
+            }
         }
     }
 

@@ -32,8 +32,7 @@ impl ClusterState {
     pub fn dropped_grants(&self) -> Vec<(&str, &DroppedTable, Privilege)> {
         let mut found = Vec::new();
         for dropped in self.revocable_tables() {
-            // The state that is visible to a user has no other user.
-            for (user, privileges) in dropped.grants.iter().filter(|(user, _)| self.user(user).is_some()) {
+            for (user, privileges) in dropped.grants.iter().filter(|(user, _)| self.has_grantee(user)) {
                 found.extend(privileges.iter().map(|privilege| (user.as_str(), dropped, *privilege)));
             }
         }
