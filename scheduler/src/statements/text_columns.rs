@@ -46,7 +46,11 @@ pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) 
 fn with_type(session: &SessionState, field: Field, own: Option<MarkedType>) -> Result<Field> {
     let Some(own) = own else { return Ok(field) };
     let (version, place) = match own {
-        MarkedType::JsonList | MarkedType::JsonbList | MarkedType::Rounded(_) => (ClusterVersion::V4, ""),
+        MarkedType::JsonList
+        | MarkedType::JsonbList
+        | MarkedType::Rounded(_)
+        | MarkedType::Enum(_)
+        | MarkedType::EnumList(_) => (ClusterVersion::V4, ""),
         _ if *field.data_type() != DataType::Utf8View => return Ok(field),
         MarkedType::Text(_) => (ClusterVersion::V2, ""),
         MarkedType::Declared(_) => (ClusterVersion::V3, " in the dialect postgresql"),

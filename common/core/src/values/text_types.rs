@@ -23,6 +23,11 @@ use super::{
 
 /// No Arrow extension type, which files and drivers would convert.
 const METADATA_KEY: &str = "ancho.type";
+/// Holds the ID of a column's enum type.
+const ENUM_KEY: &str = "ancho.enum";
+/// Stored SQL names an enum type by its ID: as a type in the schema that has this prefix before the ID.
+#[doc(hidden)]
+pub const ENUM_SCHEMA: &str = "__ancho_type_";
 
 /// Most arrays and objects inside each other in a JSON value.
 pub const MAX_JSON_DEPTH: usize = 1000;
@@ -163,12 +168,22 @@ pub enum MarkedType {
     JsonList,
     JsonbList,
     Rounded(Precision),
+    /// The labels of the type with this ID are in the cluster state, and the writer checks them.
+    Enum(u32),
+    EnumList(u32),
 }
 
 impl MarkedType {
     /// The type of a column.
     #[must_use]
     pub fn of(field: &Field) -> Option<Self> {
+        if let Some(id) = field.metadata().get(ENUM_KEY).and_then(|id| id.parse().ok()) {
+            match field.data_type() {
+                DataType::List(item) if item.data_type().is_string() => return Some(Self::EnumList(id)),
+                own if own.is_string() => return Some(Self::Enum(id)),
+                _ => {}
+            }
+        }
         if let DataType::List(item) = field.data_type() {
             return match PgType::of(field).base {
                 Base::Json if item.data_type().is_string() => Some(Self::JsonList),
@@ -183,10 +198,20 @@ impl MarkedType {
         }
     }
 
+    /// The ID of a column's enum type, or of that of its elements.
+    #[must_use]
+    pub fn enum_of(field: &Field) -> Option<u32> {
+        if let Self::Enum(id) | Self::EnumList(id) = Self::of(field)? { Some(id) } else { None }
+    }
+
     /// A column as one of this type.
     #[must_use]
-    pub fn mark(self, field: Field) -> Field {
+    pub fn mark(self, mut field: Field) -> Field {
         match self {
+            Self::Enum(id) | Self::EnumList(id) => {
+                field.metadata_mut().insert(ENUM_KEY.to_owned(), id.to_string());
+                field
+            }
             Self::Text(text_type) => text_type.mark(field),
             Self::Declared(declared) => declared.mark(field),
             Self::JsonList => PgType { base: Base::Json, array: true }.mark(field),
@@ -202,6 +227,7 @@ impl MarkedType {
             Self::JsonList => normalized_lists(column, Self::Text(TextType::Json)),
             Self::JsonbList => normalized_lists(column, Self::Declared(Declared::Jsonb)),
             Self::Rounded(precision) => rounded(column, precision.digits),
+            Self::Enum(_) | Self::EnumList(_) => Ok(Arc::clone(column)),
         }
     }
 }
@@ -214,6 +240,8 @@ impl fmt::Display for MarkedType {
             Self::JsonList => f.write_str("JSON[]"),
             Self::JsonbList => f.write_str("JSONB[]"),
             Self::Rounded(precision) => write!(f, "{precision}"),
+            Self::Enum(id) => write!(f, "{ENUM_SCHEMA}{id}.\"enum\""),
+            Self::EnumList(id) => write!(f, "{ENUM_SCHEMA}{id}.\"enum\"[]"),
         }
     }
 }

@@ -24,6 +24,8 @@ pub mod compiled;
 mod conversions;
 pub mod date_formats;
 pub mod dates;
+#[doc(hidden)]
+pub mod enums;
 mod epochs;
 pub mod excluding;
 mod foreign_formats;
@@ -123,6 +125,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     );
     all.extend([to_number::function(), series::function(), width_bucket::function()]);
     all.extend(angles::functions());
+    all.extend(enums::functions());
     all.extend([bitwise::functions(), bytes::functions(), conversions::functions(), epochs::functions()].concat());
     all.extend([time_bucket::function(), try_to_number::function()]);
     all.extend(marker::Marker::ALL.map(marker::Marker::function));

@@ -107,6 +107,9 @@ async fn submit(node: &RaftNode, command: AnyCommand) -> Result<AnyOutcome> {
         }
         AnyCommand::Added(crate::state::AddedCommand::Departures(_)) => (Need::None, false),
         AnyCommand::Added(crate::state::AddedCommand::RecordCheckpoints { .. }) => (Need::None, false),
+        AnyCommand::Added(crate::state::AddedCommand::Counter(change)) => {
+            (if change.needs_catalog(&node.state()) { Need::BestEffort } else { Need::None }, false)
+        }
         AnyCommand::Wrapped(_) | AnyCommand::Added(_) => (Need::BestEffort, true),
     };
     Box::pin(node.before_proposal(need)).await?;

@@ -25,6 +25,9 @@ pub enum AddedCommand {
         checkpoints: Vec<super::NewCheckpoint>,
     },
     Functions(super::functions::FunctionChange),
+    Sequences(Box<super::SequenceChange>),
+    Counter(Box<super::CounterChange>),
+    Enums(Box<super::EnumChange>),
     /// Changes of roles, owners and privileges: all or none.
     Access(Vec<super::roles::AccessChange>),
     #[cfg(test)]

@@ -25,11 +25,13 @@ impl ClusterState {
         }
         self.revision += 1;
         let written = request.command.as_released().and_then(|command| self.changes_only_rows_of(command));
-        let securables = written.is_none().then(|| self.count_securables());
-        let keeps_names = request.command.as_released().is_some_and(|command| self.keeps_names(command));
+        let only_counts = matches!(request.command, AnyCommand::Added(super::AddedCommand::Counter(_)));
+        let securables = (written.is_none() && !only_counts).then(|| self.count_securables());
+        let keeps_names = only_counts || request.command.as_released().is_some_and(|command| self.keeps_names(command));
         let outcome = self.execute_keeping(request.command, written, request.now_ms).map_err(Refusal::from);
         if outcome.is_ok() && !keeps_names {
             self.record_names(request.now_ms);
+            self.sweep_counters(request.now_ms);
         }
         if securables.is_some_and(|before| self.count_securables() < before) {
             self.forget_grants_on_dropped();
@@ -81,6 +83,9 @@ impl ClusterState {
                 }
                 super::AddedCommand::Access(changes) => self.change_access(changes, now_ms).map(AnyOutcome::from),
                 super::AddedCommand::Functions(change) => self.change_functions(change).map(AnyOutcome::from),
+                super::AddedCommand::Sequences(change) => self.change_sequence(*change).map(AnyOutcome::from),
+                super::AddedCommand::Counter(change) => self.change_counter(*change).map(AnyOutcome::from),
+                super::AddedCommand::Enums(change) => self.change_enum(*change).map(AnyOutcome::from),
                 #[cfg(test)]
                 super::AddedCommand::Probe(probe) => probe.apply(self),
             },

@@ -33,6 +33,8 @@ pub struct Catalog {
     pub(super) backups: StoredBackups,
     #[serde(default, skip_serializing_if = "super::undo::Undo::is_empty")]
     pub(super) undo: super::undo::Undo,
+    #[serde(default, skip_serializing_if = "super::generation::Counters::is_empty")]
+    pub(super) counters: super::generation::Counters,
 }
 
 /// Everything but the tables. Writes do not change it.
@@ -76,6 +78,9 @@ pub struct CatalogChange {
     backups: Option<BackupsChange>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     undo: Option<super::undo::UndoDiff>,
+    /// All counters of sequences, if any changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    counters: Option<super::generation::Counters>,
 }
 
 /// What leads from the backups of one catalog to those of a later one.
@@ -150,6 +155,7 @@ impl CatalogChange {
             && self.positions.is_none()
             && self.backups.is_none()
             && self.undo.is_none()
+            && self.counters.is_none()
     }
 }
 
@@ -197,6 +203,7 @@ impl Catalog {
             positions: state.positions.clone(),
             backups: state.backups.stored.clone(),
             undo: state.undo.stored(),
+            counters: state.sequence_counters.clone(),
         }
     }
 
@@ -229,6 +236,7 @@ impl Catalog {
             dropped_partitions,
             backups,
             undo: self.undo.since(&former.undo),
+            counters: (self.counters != former.counters).then(|| self.counters.clone()),
             positions: (self.positions != former.positions).then(|| self.positions.clone()),
         }
     }
@@ -241,6 +249,9 @@ impl Catalog {
         }
         if let Some(undo) = change.undo {
             self.undo.advance(undo);
+        }
+        if let Some(counters) = change.counters {
+            self.counters = counters;
         }
         if let Some(positions) = change.positions {
             self.positions = positions;

@@ -53,6 +53,8 @@ pub struct ClusterState {
     pub(crate) recovery: super::recovery::Recovery,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) positions: BTreeMap<TableId, String>,
+    #[serde(default, skip_serializing_if = "super::generation::Counters::is_empty")]
+    pub(crate) sequence_counters: super::generation::Counters,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) subscriptions: BTreeMap<String, super::positions::Subscription>,
     #[serde(default, skip_serializing_if = "super::refreshes::Refreshes::is_empty")]

@@ -180,7 +180,7 @@ impl ClusterState {
     pub fn has_securable(&self, object: &Securable) -> bool {
         match object {
             Securable::Schema(name) => self.has_schema(name),
-            Securable::Table(name) => self.has_relation(name),
+            Securable::Table(name) => self.has_relation(name) || self.sequence_named(name).is_some(),
         }
     }
 
@@ -270,7 +270,8 @@ impl ClusterState {
         if self.grants.is_empty() && self.accounts.columns.is_empty() && self.accounts.owners.is_empty() {
             return 0;
         }
-        self.listed().count() + self.awaited.len() + self.views().count() + self.schema_names().count()
+        let others = self.count_sequences() + self.enums().count();
+        self.listed().count() + self.awaited.len() + self.views().count() + self.schema_names().count() + others
     }
 
     pub(super) fn forget_grants_on_dropped(&mut self) {

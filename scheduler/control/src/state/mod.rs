@@ -28,6 +28,7 @@ mod datasets;
 pub mod definitions;
 mod departures;
 mod emptied;
+mod enums;
 mod executors;
 mod file_readers;
 mod foreign_keys;
@@ -125,12 +126,15 @@ pub use departures::DepartureChange;
 #[doc(hidden)]
 pub use emptied::Emptied;
 #[doc(hidden)]
+pub use enums::{EnumChange, EnumType, EnumsVersion};
+#[doc(hidden)]
 pub use file_readers::EVERYONE;
 #[doc(hidden)]
 pub use foreign_keys::ForeignKey;
 #[doc(hidden)]
 pub use generation::{
-    Draw, GENERATION, GeneratedColumn, Generation, GenerationChange, Identity, IdentityKind, Sequence,
+    CounterAction, CounterChange, CounterKey, Draw, FoundSequence, GENERATION, GeneratedColumn, Generation,
+    GenerationChange, Identity, IdentityKind, NamedSequence, OwningColumn, Sequence, SequenceChange, SequencePosition,
 };
 pub use grants::{GrantChange, MAX_GRANTS, Privilege, Securable};
 pub use invariants::violations;

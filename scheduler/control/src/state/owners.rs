@@ -117,7 +117,8 @@ impl ClusterState {
             Owned::Table(name) => self.has_relation(name),
             Owned::Schema(name) => self.has_schema(name),
             Owned::Function(signature) => self.function(signature).is_some(),
-            Owned::Sequence(_) | Owned::Type(_) => false,
+            Owned::Sequence(name) => self.sequence_named(name).is_some_and(|own| own.column.is_none()),
+            Owned::Type(name) => self.enum_named(name).is_some(),
         }
     }
 
@@ -267,6 +268,9 @@ impl ClusterState {
             self.drop_table(name, true)?;
         }
         self.change_functions(FunctionChange::Drop { functions, if_exists: true, cascade })?;
+        for object in self.owned_by(roles) {
+            self.drop_sequence_or_type(&object)?;
+        }
         self.change_objects(ObjectChange::DropSchemas { names: schemas, if_exists: true, cascade })?;
         self.forget_grants_on_dropped();
         for role in roles {

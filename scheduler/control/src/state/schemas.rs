@@ -50,6 +50,10 @@ pub(crate) struct Objects {
     pub(super) source_catalogs: BTreeMap<String, Arc<super::source_catalogs::SourceCatalog>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) functions: super::functions::Functions,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) sequences: super::generation::FreeSequences,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) enums: super::enums::Enums,
 }
 
 /// A schema.
@@ -161,6 +165,8 @@ impl Objects {
             && self.results_cache.is_none()
             && self.source_catalogs.is_empty()
             && self.functions.is_empty()
+            && self.sequences.is_empty()
+            && self.enums.is_empty()
     }
 }
 
@@ -207,6 +213,7 @@ impl ClusterState {
             let kept = Arc::make_mut(&mut objects);
             kept.schemas.retain(|name, _| !is_temporary_schema(name));
             kept.views.retain(|name, _| !is_temporary_schema(name));
+            kept.sequences.retain(|_, stored| !is_temporary_schema(&stored.0));
             kept.foreign_keys.retain(|id, _| self.tables.get(id).is_some_and(|table| !table.name.is_temporary()));
             kept.comments.retain(|id, _| self.tables.get(id).is_some_and(|table| !table.name.is_temporary()));
         }
@@ -277,7 +284,10 @@ impl ClusterState {
             members.chain(&awaited).filter(|name| names.contains(&name.schema)).cloned().collect();
         let functions = self.functions().iter().filter(|function| names.contains(&function.name.schema));
         let functions: BTreeSet<_> = functions.map(|function| function.signature()).collect();
-        if let Some(first) = members.first().or(functions.first().map(|own| &own.name)).filter(|_| !cascade) {
+        let others = self.types_and_sequences_in(names)?;
+        if let Some(first) =
+            members.first().or(functions.first().map(|own| &own.name)).or(others.first()).filter(|_| !cascade)
+        {
             return Err(Error::invalid(format!(
                 "schema {} is not empty: it contains {}; drop what it contains, or add CASCADE",
                 first.schema, first.table
@@ -297,6 +307,7 @@ impl ClusterState {
             self.retire_table(table.id);
         }
         self.remove_functions(functions);
+        self.remove_types_and_sequences(names);
         self.objects_mut().schemas.retain(|name, _| !names.contains(name));
         Ok(())
     }
@@ -312,6 +323,7 @@ impl ClusterState {
         if self.view(name).is_some() {
             return Err(Error::already_exists(format!("view {name} exists; drop it first, or choose another name")));
         }
+        self.check_no_sequence(name)?;
         // Snapshots are filed under the printed name.
         let printed = name.to_string();
         let prints_alike = |other: &TableName| {

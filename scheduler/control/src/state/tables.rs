@@ -335,6 +335,10 @@ impl ClusterState {
             self.forget_dataset(name);
             self.abandon_copies(id);
         }
+        if let Some(mut table) = self.tables.get(&id).cloned().filter(|_| name.schema != to.schema) {
+            self.move_sequences(Arc::make_mut(&mut table), &to);
+            self.tables.insert(id, table);
+        }
         if let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) {
             table.name = to;
             table.update_view_definition();

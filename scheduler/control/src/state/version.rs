@@ -59,6 +59,9 @@ impl AnyCommand {
                 super::AddedCommand::WorkloadClasses(_)
                 | super::AddedCommand::Access(_)
                 | super::AddedCommand::Departures(_)
+                | super::AddedCommand::Sequences(_)
+                | super::AddedCommand::Counter(_)
+                | super::AddedCommand::Enums(_)
                 | super::AddedCommand::ExpireSnapshots { .. }
                 | super::AddedCommand::RecordCheckpoints { .. }
                 | super::AddedCommand::Functions(_) => ClusterVersion::V4,
@@ -77,6 +80,12 @@ impl Command {
             Self::Named { command, .. } => command.since(),
             Self::CreateTable(table) if table.params.contains_key(super::KEY_NAME) => ClusterVersion::V4,
             Self::SetParams { params, .. } if params.contains_key(super::KEY_NAME) => ClusterVersion::V4,
+            Self::CreateTable(table)
+                if table.dataset.is_none() && super::Generation::stores_sequences(&table.params) =>
+            {
+                ClusterVersion::V4
+            }
+            Self::AlterGeneration(change) if change.generation.names_sequences() => ClusterVersion::V4,
             Self::CreateTable(table) if table.params.contains_key(REORDER) => ClusterVersion::V4,
             Self::SetParams { params, .. } if params.contains_key(REORDER) => ClusterVersion::V4,
             Self::CreateTable(table) if table.dataset.is_none() && table.params.contains_key(super::GENERATION) => {

@@ -218,6 +218,7 @@ impl ClusterState {
         if !self.has_schema(&name.schema) {
             return Err(no_schema(&name.schema));
         }
+        self.check_no_sequence(name)?;
         // Hidden tables count: each takes its name when it is loaded.
         if self.awaited(name).is_some() || self.tables.values().any(|table| table.name == *name) {
             let error = Error::already_exists(format!("table {name} exists; drop it first, or choose another name"));

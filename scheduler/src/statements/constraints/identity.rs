@@ -93,7 +93,7 @@ pub(super) fn checked(identity: &Identity, column: &Field, primary_key: &[String
 pub(super) fn to_sql(identity: &Identity) -> String {
     let kind = match identity.kind {
         IdentityKind::Always => "ALWAYS",
-        IdentityKind::ByDefault => "BY DEFAULT",
+        IdentityKind::ByDefault | IdentityKind::Serial => "BY DEFAULT",
         IdentityKind::AutoIncrement => return "AUTO_INCREMENT".to_owned(),
     };
     let increment = (identity.increment != 1).then_some(identity.increment);

@@ -34,6 +34,7 @@ refinements! {
     StringTooLong = "22001": "a string is too long for its `VARCHAR(n)`",
     NumberOutOfRange = "22003": "a number does not fit its type",
     DateTimeOverflow = "22008": "a field of a date or time is out of range",
+    SequenceLimit = "2200H": "a sequence has reached its end",
     BadSubstring = "22011": "a substring has a negative length",
     BadNtile = "22014": "invalid argument of `ntile`",
     BadLogarithm = "2201E": "the logarithm of zero or of a negative number",
@@ -53,6 +54,7 @@ refinements! {
     UnknownSavepoint = "3B001": "unknown savepoint",
     UnknownSchema = "3F000": "unknown schema",
     Deadlock = "40P01": "sessions waited for each other's locks; roll back and try again",
+    BadName = "42602": "an enum label is too long, or a string is not the name of a sequence",
     UnknownObject = "42704": "unknown index, constraint, user, window or setting",
     DuplicateObject = "42710": "the name of a constraint or user is taken",
     DuplicateFunction = "42723": "the name of a function is taken",
@@ -68,13 +70,18 @@ refinements! {
     PolicyRecursion = "42P17": "the row policies of a table read that table",
     Windowing = "42P20": "a window function is misplaced",
     MemoryContention = "53200": "internal: other queries hold the memory; the scheduler runs the statement again, or reports 53000",
-    NotPopulated = "55000": "a materialized view has not been refreshed since `WITH NO DATA`",
+    NotPopulated = "55000": "an object is not in the needed state, such as a materialized view after `WITH NO DATA`",
     ObjectInUse = "55006": "the object is in use, such as the current role",
     ReadOnlySetting = "55P02": "the setting cannot be changed",
     LockNotAvailable = "55P03": "a lock was not granted with `NOWAIT`, or within `lock_timeout`",
     Terminated = "57P01": "the session was ended by `pg_terminate_backend`, or has lost its locks",
     IdleSession = "57P05": "the session was idle for longer than `idle_session_timeout`",
     Raised = "P0001": "a `DO` block raised an exception",
+}
+
+impl Refinement {
+    /// The general name of 55000.
+    pub const WRONG_STATE: Self = Self::NotPopulated;
 }
 
 impl From<Condition> for Refinement {

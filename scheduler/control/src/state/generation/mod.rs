@@ -1,8 +1,10 @@
-//! Identity and generated columns.
+//! Identity and generated columns, and sequences.
 //!
-//! Their definitions are one of the table's parameters. The counters of its sequences are its position, so they are in the
-//! stored catalog. A sequence without a verified counter, as after a restore, gives no value until a scheduler has
-//! reported the stored ones.
+//! The definitions of such columns are one of the table's parameters. An identity of before cluster version 4 has its counter
+//! in the table's position; `counters` has all others. A sequence without a verified counter, as after a restore, gives no
+//! value until a scheduler has reported the stored ones.
+mod counters;
+mod named;
 mod sequence;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -15,8 +17,14 @@ use ancho_core::{
 };
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::counters::Counters;
+pub(super) use self::named::FreeSequences;
 use self::sequence::Counter;
-pub use self::sequence::{Identity, IdentityKind, Sequence};
+pub use self::{
+    counters::{CounterAction, CounterChange, CounterKey, SequencePosition},
+    named::{FoundSequence, NamedSequence, OwningColumn, SequenceChange},
+    sequence::{Identity, IdentityKind, Sequence},
+};
 use super::{
     apply::Applied,
     cluster::{ClusterState, Table},
@@ -34,6 +42,9 @@ const MAX_BYTES: usize = 256 << 10;
 pub struct Generation {
     pub identities: BTreeMap<String, Identity>,
     pub expressions: BTreeMap<String, GeneratedColumn>,
+    /// The sequences that belong to each column.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub sequences: BTreeMap<String, Vec<NamedSequence>>,
 }
 
 /// A column that is computed from others in its row.
@@ -73,7 +84,19 @@ pub struct Draw {
 impl Generation {
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.identities.is_empty() && self.expressions.is_empty()
+        self.identities.is_empty() && self.expressions.is_empty() && self.sequences.is_empty()
+    }
+
+    /// Whether it needs cluster version 4.
+    #[must_use]
+    pub fn names_sequences(&self) -> bool {
+        !self.sequences.is_empty() || self.identities.values().any(|identity| identity.serial.is_some())
+    }
+
+    /// The same for the parameters of a table.
+    pub(super) fn stores_sequences(params: &BTreeMap<String, String>) -> bool {
+        let stored = params.get(GENERATION).and_then(|json| serde_json::from_str::<Self>(json).ok());
+        stored.is_some_and(|stored| stored.names_sequences())
     }
 
     /// Whether this is an identity or a generated column.
@@ -119,6 +142,7 @@ impl Table {
         // A restored copy lacks a column that was still being filled.
         all.identities.retain(|name, _| self.schema.0.column_with_name(name).is_some());
         all.expressions.retain(|name, _| self.schema.0.column_with_name(name).is_some());
+        all.sequences.retain(|name, _| self.schema.0.column_with_name(name).is_some());
         Ok(all)
     }
 
@@ -174,7 +198,9 @@ impl ClusterState {
 
     /// Sets the counters of a new table.
     pub(super) fn begin_sequences(&mut self, table: &Table) {
-        let columns = table.generation().unwrap_or_default().identities.into_keys();
+        let generation = table.generation().unwrap_or_default();
+        self.follow_sequences(&table.name.schema, &Generation::default(), &generation);
+        let columns = generation.identities.keys().filter(|column| generation.drawn_by(column).is_none()).cloned();
         let counter = |column: String| table.sequence(&column).ok().map(|s| (column, Counter::at(s.start, true)));
         if table.generates() {
             self.store_counters(table.id, &columns.filter_map(counter).collect());
@@ -192,6 +218,7 @@ impl ClusterState {
 
     /// After a restore, rows and counters may be of different times.
     pub(super) fn unverify_sequences(&mut self) {
+        self.restore_counters();
         let tables: Vec<TableId> = self.tables.values().filter(|table| table.generates()).map(|t| t.id).collect();
         for table in tables {
             let mut counters = self.counters(table);
@@ -241,6 +268,8 @@ impl ClusterState {
         let GenerationChange { base, generation, restarts, unverified } = change;
         let (id, mut stored) = (base.table, BTreeMap::new());
         generation.store(&mut stored)?;
+        let former = self.existing_table(id)?;
+        let (before, schema) = (former.generation()?, former.name.schema.clone());
         let mut counters = self.counters(id);
         for part in base.column.iter().flat_map(|(change, _)| change.parts()) {
             if let ColumnChange::Rename { name, to } = part
@@ -250,7 +279,8 @@ impl ClusterState {
             }
         }
         counters.extend(restarts.into_iter().map(|(column, next)| (column, Counter::at(next, true))));
-        counters.retain(|column, _| generation.identities.contains_key(column));
+        counters
+            .retain(|column, _| generation.identities.contains_key(column) && generation.drawn_by(column).is_none());
         for (column, counter) in &mut counters {
             counter.verified &= !unverified.contains(column);
             if let Ok(field) = self.existing_table(id)?.schema.0.field_with_name(column)
@@ -268,6 +298,12 @@ impl ClusterState {
             table.params.append(&mut stored);
         }
         self.store_counters(id, &counters);
+        self.follow_sequences(&schema, &before, &generation);
+        for column in &unverified {
+            if let Some(sequence) = self.tables.get(&id).and_then(|table| self.sequence_of(table, column)) {
+                self.unverify_counter(&sequence.counter);
+            }
+        }
         Ok(Outcome::Done)
     }
 }

@@ -1,4 +1,4 @@
-//! The values of an identity column, by the rules of PostgreSQL's sequences.
+//! The options and values of a sequence, by PostgreSQL's rules.
 use ancho_core::{
     convert::type_name,
     error::{Condition, Error, Result},
@@ -16,6 +16,8 @@ pub enum IdentityKind {
     ByDefault,
     /// It may, and the sequence continues after that value, as in MySQL.
     AutoIncrement,
+    /// It may. To clients this is no identity, but the default `nextval(…)` of a `NOT NULL` column.
+    Serial,
 }
 
 /// An identity column as it is declared. What is `None` follows from the column's type and the direction.
@@ -27,10 +29,13 @@ pub struct Identity {
     pub min: Option<i64>,
     pub max: Option<i64>,
     pub cycle: bool,
+    /// The sequence of a [`IdentityKind::Serial`], whose options count in place of these.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serial: Option<u32>,
 }
 
-/// The valid options of an identity column.
-#[derive(Debug, Clone, Copy)]
+/// The valid options of a sequence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sequence {
     pub start: i64,
     pub increment: i64,
@@ -42,9 +47,9 @@ pub struct Sequence {
 /// How far a sequence has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Counter {
-    last: i64,
+    pub(super) last: i64,
     /// Otherwise `last` is the next value.
-    used: bool,
+    pub(super) used: bool,
     /// Otherwise it must pass the stored values before it gives one.
     pub(super) verified: bool,
 }
@@ -53,7 +58,7 @@ impl Identity {
     /// Counts 1, 2, 3.
     #[must_use]
     pub fn new(kind: IdentityKind) -> Self {
-        Self { kind, start: None, increment: 1, min: None, max: None, cycle: false }
+        Self { kind, start: None, increment: 1, min: None, max: None, cycle: false, serial: None }
     }
 
     /// Its sequence in this column.
@@ -61,10 +66,16 @@ impl Identity {
     /// # Errors
     /// `Invalid` if the options contradict each other or the column's type.
     pub fn sequence(&self, column: &Field) -> Result<Sequence> {
-        let invalid = |text: String| {
-            Err(Error::invalid(format!("identity column {}: {text}", column.name())).with(Condition::BadArgument))
-        };
-        let (lowest, highest): (i64, i64) = match column.data_type() {
+        self.resolved(column.data_type(), &format!("identity column {}", column.name()))
+    }
+
+    /// These options for values of a type. An error begins with `what`.
+    ///
+    /// # Errors
+    /// As [`Self::sequence`].
+    pub fn resolved(&self, data_type: &DataType, what: &str) -> Result<Sequence> {
+        let invalid = |text: String| Err(Error::invalid(format!("{what}: {text}")).with(Condition::BadArgument));
+        let (lowest, highest): (i64, i64) = match data_type {
             DataType::Int8 => (i8::MIN.into(), i8::MAX.into()),
             DataType::Int16 => (i16::MIN.into(), i16::MAX.into()),
             DataType::Int32 => (i32::MIN.into(), i32::MAX.into()),

@@ -147,7 +147,7 @@ impl ClusterState {
             .collect()
     }
 
-    fn take_catalog(&mut self, Catalog { revision, cluster, backups, tables, positions, undo }: Catalog) {
+    fn take_catalog(&mut self, Catalog { revision, cluster, backups, tables, positions, undo, counters }: Catalog) {
         if cluster.id != self.cluster_id {
             let own = std::mem::replace(&mut self.cluster_id, cluster.id);
             self.recovery.aliases.insert(own.clone());
@@ -168,6 +168,7 @@ impl ClusterState {
         self.moves.clear();
         self.troubles.clear();
         self.positions = positions;
+        self.sequence_counters = counters;
         self.undo = undo;
         self.backups = super::backups::Backups::of(backups);
         self.objects = cluster.objects;

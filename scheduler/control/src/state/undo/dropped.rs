@@ -223,6 +223,7 @@ impl ClusterState {
         constraints.store(&mut table.params)?;
 
         self.adopt_schema(&name);
+        self.move_sequences(&mut table, &name);
         table.name = name.clone();
         if !is_held {
             self.reinstate(&mut table, &dropped);
