@@ -60,6 +60,7 @@ use crate::{
     temporary::TemporarySchemas,
     working_columns::WorkingColumns,
     write::{
+        drafts::Translation,
         draws::Draws,
         held::Held,
         load::{Begun, TableLoad},
@@ -577,13 +578,20 @@ impl StatementContext {
     ) -> PlanResult<u64> {
         check_takes_writes(table, kind)?;
         let mut written = if let Some(transaction) = &self.within {
-            let staged = transaction.staged();
-            let write = self
+            let (staged, translation) = (transaction.staged(), Translation::of(state, table, kind.form())?);
+            let (stored, input) = match &translation {
+                Some(translation) => (&translation.stored, translation.plan(input, kind.form())?),
+                None => (table, input),
+            };
+            let mut write = self
                 .writer
                 .with_log(transaction.log())
                 .with_draws(Draws::of(attempt))
-                .write_within(attempt, (state, table), input, kind, caller, &staged)
+                .write_within(attempt, (state, stored), input, kind, caller, &staged)
                 .await;
+            if let (Some(translation), Err(failure)) = (&translation, &mut write) {
+                translation.reword(&mut failure.error);
+            }
             write.map(|write| write.map_or(0, |write| transaction.staged_more(write)))
         } else {
             let writer = self.writer.with_reads(attempt.session().config().get_extension::<Reads>());

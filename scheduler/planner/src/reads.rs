@@ -118,6 +118,43 @@ impl ReadSet {
         Self { tables: Mutex::new(tables), views: Mutex::new(views) }
     }
 
+    /// These reads and others, which are validated apart.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn and(self, others: Self) -> Self {
+        let others = others.tables.into_inner().into_iter();
+        self.tables.lock().extend(others.map(|((table, version), reads)| ((table, u64::MAX - version), reads)));
+        self
+    }
+
+    /// Whether a table was read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has(&self, table: TableId) -> bool {
+        self.tables.lock().keys().any(|(read, _)| *read == table)
+    }
+
+    /// Moves the reads of a table on to a version that has the same rows, and further columns behind the others.
+    ///
+    /// # Errors
+    /// As [`TableReads::advance`].
+    #[doc(hidden)]
+    pub fn follow_added_columns(&self, now: &Arc<Table>, partitioner: &Partitioner) -> Result<()> {
+        let (mut tables, before) = (self.tables.lock(), (now.id, now.version.saturating_sub(1)));
+        let Some(mut reads) = tables.get(&before).cloned() else { return Ok(()) };
+        reads.advance(now, partitioner)?;
+        tables.remove(&before);
+        tables.insert((now.id, now.version), reads);
+        Ok(())
+    }
+
+    /// Counts all rows and columns of a table as read.
+    #[doc(hidden)]
+    pub fn record_all(&self, table: &Arc<Table>) {
+        let partitions: Vec<&Partition> = table.partitions.values().collect();
+        self.record(table, &Scan { partitions: &partitions, projection: None, filters: &[], is_in_utc: true });
+    }
+
     pub(crate) fn record_view(&self, view: &View) {
         self.views.lock().insert(ViewRead::of(view));
     }

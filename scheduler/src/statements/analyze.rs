@@ -26,7 +26,7 @@ impl StatementContext {
                 if table.load.is_some() {
                     return Err(still_loading(table).into());
                 }
-                statistics::analyze(&attempt, table).await?;
+                statistics::analyze(&attempt, &state.as_stored(table)).await?;
             }
             Ok(0)
         })

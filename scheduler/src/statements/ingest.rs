@@ -3,6 +3,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
+    plan::changes::WriteForm,
     spec::Writes,
 };
 use ancho_control::state::{ClusterState, NewTable, Table, TableName};
@@ -21,7 +22,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use super::constraints::defaults;
 use crate::{
     context::StatementContext,
-    write::{WriteKind, claims::Purpose, draws::Draws, load::Begun},
+    write::{WriteKind, claims::Purpose, drafts::Translation, draws::Draws, load::Begun},
 };
 
 /// The table that an ingestion creates for rows with this schema.
@@ -69,6 +70,7 @@ impl StatementContext {
 
     async fn append_rows(&self, name: &TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
         let layout = TableLayout::read(ingest.rows.schema().metadata())?;
+        self.prepare_for_rows(name, caller).await?;
         let ready = self.attempts(|state, attempt| async move {
             let table = writable(&state, name)?;
             Ok((state, table, Box::new(attempt)))
@@ -96,7 +98,17 @@ impl StatementContext {
             return writer.ingest(state, table, rows, WriteKind::Append, caller).await;
         };
         let staged = transaction.staged();
-        let write = writer.ingest_within((state, table), rows, caller, &staged).await?;
+        let write = match Translation::of(state, table, WriteForm::Rows)? {
+            Some(translation) => {
+                let (stored, rows) = (&translation.stored, translation.stream(rows)?);
+                let write = Box::pin(writer.ingest_within((state, stored), rows, caller, &staged)).await;
+                write.map_err(|mut error| {
+                    translation.reword(&mut error);
+                    error
+                })?
+            }
+            None => writer.ingest_within((state, table), rows, caller, &staged).await?,
+        };
         Ok(write.map_or(0, |write| transaction.staged_more(write)))
     }
 

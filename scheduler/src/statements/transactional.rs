@@ -1,4 +1,6 @@
 //! DDL as a part of a transaction: it is deferred to the commit, or concerns a table that nobody else sees yet.
+use std::sync::Arc;
+
 use ancho_common::{
     alter::ColumnChange,
     error::{Error, Refinement, Result},
@@ -7,25 +9,31 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{Command, NewTable, ObjectChange, TableName, definitions::Step},
+    state::{Command, Constraint, NewTable, ObjectChange, Table, TableName, definitions::Step},
 };
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, future::BoxFuture};
+use parking_lot::Mutex;
 
 use crate::{
     context::StatementContext,
     retry::until_alone,
     write::{
         load::{Begun, TableLoad, created},
-        transaction::Transaction,
+        transaction::{LostRun, Transaction},
     },
 };
 
 const WHAT: &str = "DDL that a rollback undoes";
 
 pub(super) fn not_undoable() -> Error {
-    let text = "this change of a table cannot be rolled back, so a transaction can make it only to a table that it has just \
-                created, before a write, a savepoint or DDL that depends on it; run it outside the transaction";
+    let text = "this change of a table cannot be rolled back; run it outside the transaction";
+    Error::unsupported(text).refined(Refinement::ActiveTransaction)
+}
+
+fn needs_drafts() -> Error {
+    let text = "below cluster version 4, a transaction can make this change only to a table that it has just created, \
+                before a write, a savepoint or DDL that depends on it; run it outside the transaction";
     Error::unsupported(text).refined(Refinement::ActiveTransaction)
 }
 
@@ -62,8 +70,9 @@ impl StatementContext {
         work: Box<dyn Fn(Self) -> BoxFuture<'a, Result<u64>> + Send + Sync + 'a>,
     ) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
-            let work = &work;
-            let alone = || self.transactions.run_alone(caller, move |transaction| work(self.inside(&transaction)));
+            let (work, lost) = (&work, &Mutex::<LostRun>::default());
+            let alone =
+                || self.transactions.run_alone(caller, lost, move |transaction| work(self.inside(&transaction)));
             until_alone(self.partition_wait(), alone).await
         })
     }
@@ -74,6 +83,23 @@ impl StatementContext {
         transaction.defer(&self.node().state(), step)
     }
 
+    /// Fails if a row that the transaction sees violates a constraint. Its commit fails if a concurrent write might.
+    pub(crate) fn verify_seen<'a>(
+        &'a self,
+        table: &'a Table,
+        name: &'a str,
+        constraint: &'a Constraint,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.attempts(move |state, _| async move {
+            let transaction =
+                self.transaction().ok_or_else(|| Error::internal("a constraint is verified outside a transaction"))?;
+            let (table, staged) = (Arc::new(table.clone()), transaction.staged());
+            let writer = Box::new(self.writer().seeing(state, Arc::clone(transaction.premises())));
+            let verifying = writer.verify(&table, &staged, name, constraint, None, self.workload()).boxed();
+            Ok(self.caller().unless_gone(verifying).await?)
+        }))
+    }
+
     /// Makes a command a part of the transaction. Returns it if it is to be proposed now.
     pub(crate) fn define_within<'a>(
         &'a self,
@@ -82,6 +108,7 @@ impl StatementContext {
         owned: Option<(String, TableName)>,
     ) -> BoxFuture<'a, Result<Option<Command>>> {
         Box::pin(async move {
+            let has_drafts = self.node().state().cluster_version() >= ClusterVersion::V4;
             match &command {
                 Command::CreateTable(table) => {
                     if self.kept_for(table).await?.is_none() {
@@ -92,15 +119,19 @@ impl StatementContext {
                     return Ok(None);
                 }
                 Command::DropTable { .. } | Command::RenameTable { .. } | Command::ChangeObjects(_) => {}
-                _ if may_run_at_once(transaction, &command) => return Ok(Some(command)),
+                _ if may_run_at_once(transaction, &command, has_drafts) => return Ok(Some(command)),
+                _ if has_drafts => {
+                    let (table, _) = alteration(&command).ok_or_else(not_undoable)?;
+                    return self.defer(Step::Alter { table, command: Box::new(command.into()) }).await.map(|()| None);
+                }
                 // Defaults and indexes concern no stored row.
                 Command::AlterConstraints(change) if change.column.is_none() => {
                     let before = self.state().await?.tables.get(&change.table).map(|table| table.constraints());
                     if before.transpose()?.is_none_or(|before| before.named != change.constraints.named) {
-                        return Err(not_undoable());
+                        return Err(needs_drafts());
                     }
                 }
-                _ => return Err(not_undoable()),
+                _ => return Err(needs_drafts()),
             }
             let command = match owned {
                 Some((user, name)) => Command::Owned { user, name, command: Box::new(command) },
@@ -152,15 +183,27 @@ impl StatementContext {
     }
 }
 
-/// Whether a command alters a new table in a way that the transaction's writes and steps do not depend on.
-fn may_run_at_once(transaction: &Transaction, command: &Command) -> bool {
-    let (table, column) = match command {
+/// The table that a command alters, and the change of its columns.
+fn alteration(command: &Command) -> Option<(TableId, Option<&ColumnChange>)> {
+    Some(match command {
         Command::SetParams { table, .. } => (*table, None),
         Command::AlterColumns { table, change, .. } => (*table, Some(change)),
         Command::AlterConstraints(change) => (change.table, change.column.as_ref().map(|(column, _)| column)),
         Command::AlterGeneration(change) => (change.base.table, change.base.column.as_ref().map(|(column, _)| column)),
-        _ => return false,
+        _ => return None,
+    })
+}
+
+/// Whether a command alters a new table in a way that the transaction's writes and steps do not depend on. Then the table
+/// needs no copy before the next write.
+fn may_run_at_once(transaction: &Transaction, command: &Command, has_drafts: bool) -> bool {
+    let Some((table, column)) = alteration(command) else { return false };
+    // Grants, policies and views name columns too, and find the table only by the name that a step gives it.
+    let is_safe = |part: ColumnChange| match part {
+        ColumnChange::Drop { name } | ColumnChange::Rename { name, .. } => {
+            !has_drafts && !transaction.may_name_column(table, &name)
+        }
+        ColumnChange::Add { .. } | ColumnChange::Widen { .. } => true,
     };
-    let removed = column.filter(|change| matches!(change, ColumnChange::Drop { .. } | ColumnChange::Rename { .. }));
-    transaction.may_alter(table) && removed.is_none_or(|change| !transaction.may_name_column(table, change.name()))
+    transaction.may_alter(table) && column.into_iter().flat_map(ColumnChange::parts).all(is_safe)
 }

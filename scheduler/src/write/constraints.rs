@@ -10,10 +10,10 @@ use ancho_common::{
 };
 use ancho_control::{
     sessions::wait::wait_loaded,
-    state::{Constraint, Table},
+    state::{ClusterState, Constraint, Table},
 };
 use ancho_planner::{
-    attempt::Attempt, catalog::table::AnchoTable, distribute::topology::StagedWrites, options::PlanOptions,
+    attempt::Attempt, catalog::drafts, distribute::topology::StagedWrites, options::PlanOptions, reads::ReadSet,
     refusal::PlanResult,
 };
 use arrow::{array::RecordBatch, datatypes::Schema, util::display::FormatOptions};
@@ -139,6 +139,11 @@ impl Writer {
         Ok(Some(Guard { table, generator: None, checks, seen: Vec::new(), keys: None, entries: None }))
     }
 
+    /// The same, which verifies the tables of a transaction's `state`, and records what it reads.
+    pub(crate) fn seeing(&self, state: Arc<ClusterState>, reads: Arc<ReadSet>) -> Self {
+        Self { seen: Some((state, reads)), ..self.clone() }
+    }
+
     /// Fails if the rows of `table` with those that are `staged` violate a constraint. Only rows that pass `filter` are read.
     pub(crate) async fn verify(
         &self,
@@ -151,14 +156,17 @@ impl Writer {
     ) -> Result<()> {
         let (mut options, deadline) = (PlanOptions::default(), Instant::now() + self.partition_wait);
         loop {
-            let state = self.node.state();
-            let (session, running) = self.sessions()?.open_as(&state, options, Arc::clone(staged), workload)?;
+            let state = self.seen.as_ref().map_or_else(|| self.node.state(), |(state, _)| Arc::clone(state));
+            let (mut session, running) = self.sessions()?.open_as(&state, options, Arc::clone(staged), workload)?;
+            if let Some((_, reads)) = &self.seen {
+                session.config_mut().set_extension(Arc::clone(reads));
+            }
             let attempt = Box::new(Attempt::new(session, running));
-            let verified = Box::pin(find_violation(&attempt, table, name, constraint, filter.clone())).await;
+            let verified = Box::pin(find_violation(&attempt, (&state, table), name, constraint, filter.clone())).await;
             let Err(failure) = verified else { return Ok(()) };
             drop(attempt);
             // A transaction or an ingestion cannot run again once its rows are sealed.
-            if failure.error.kind == ErrorKind::Unavailable {
+            if failure.error.kind == ErrorKind::Unavailable && self.seen.is_none() {
                 let partitions = Vec::from_iter(table.partitions.keys().copied());
                 if Box::pin(wait_loaded(self.node.watch(), &state, table.id, &partitions, deadline)).await {
                     continue;
@@ -171,13 +179,13 @@ impl Writer {
 
 async fn find_violation(
     attempt: &Attempt,
-    table: &Arc<Table>,
+    (state, table): (&ClusterState, &Arc<Table>),
     name: &str,
     constraint: &Constraint,
     filter: Option<Expr>,
 ) -> PlanResult<()> {
     let Constraint { columns, check, .. } = constraint;
-    let stored = provider_as_source(Arc::new(AnchoTable::new(Arc::clone(table))));
+    let stored = provider_as_source(drafts::provider(state, table)?);
     let rows = LogicalPlanBuilder::scan(TableReference::bare(INPUT), stored, None)?;
     let violations = match check {
         Some(condition) => {

@@ -12,6 +12,7 @@ mod commit;
 mod constraints;
 mod deferred;
 pub(crate) mod difference;
+pub(crate) mod drafts;
 pub(crate) mod draws;
 pub(crate) mod expressions;
 mod first_load;
@@ -187,6 +188,8 @@ pub struct Writer {
     log: Option<Arc<rewind::WriteLog>>,
     /// The DDL that commits with a transaction.
     definitions: Option<Box<ancho_control::state::definitions::Definitions>>,
+    /// What a transaction sees, and where its reads go, if this verifies a new constraint for it.
+    seen: Option<(Arc<ClusterState>, Arc<ancho_planner::reads::ReadSet>)>,
     /// Each write gives its journals a checkpoint of the committed version.
     renews_checkpoints: bool,
     /// A new row does not replace another with its key, whatever the dialect.
@@ -221,6 +224,7 @@ impl Writer {
             grown: None,
             log: None,
             definitions: None,
+            seen: None,
             renews_checkpoints: false,
             has_unique_keys: false,
             commit_queue: Arc::default(),

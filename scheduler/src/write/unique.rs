@@ -70,7 +70,12 @@ impl WrittenKeys {
         if later.scope == Scope::WholeTable {
             self.scope = later.scope;
         }
-        self.rows.append(later.rows);
+        if later.constraints == self.constraints {
+            self.rows.append(later.rows);
+        } else {
+            // The transaction has altered the table, so the lists have other columns.
+            (self.constraints, self.rows) = (later.constraints, KeyList::TooMany);
+        }
     }
 
     /// Whether any other commit to the table could add a duplicate.

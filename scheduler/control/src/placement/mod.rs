@@ -223,6 +223,15 @@ fn stamp_command(state: &ClusterState, command: &mut Command, default_replicas: 
         Command::Named { command, .. } | Command::InRefresh { command, .. } | Command::Owned { command, .. } => {
             stamp_command(state, command, default_replicas);
         }
+        Command::CommitDefinitions { definitions, .. } => {
+            for step in &mut definitions.steps {
+                if let crate::state::definitions::Step::Alter { command, .. } = step
+                    && let crate::state::AnyCommand::Released(command) = &mut **command
+                {
+                    default_replicas::fill(state, command, default_replicas);
+                }
+            }
+        }
         _ => {}
     }
 }

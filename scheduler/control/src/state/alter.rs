@@ -264,6 +264,9 @@ impl ClusterState {
                 table.follow_rename(&part);
             }
         }
+        if self.alter_drafted_columns(id, &change, write_id)? {
+            return Ok(Outcome::Done);
+        }
         self.record_alteration(id, change, write_id, at_ms).map(|()| Outcome::Done)
     }
 

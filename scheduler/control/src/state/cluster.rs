@@ -99,6 +99,9 @@ pub struct ClusterState {
     /// The cold tier's options of dropped tables, until their objects are deleted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) dropped_cold_tiers: BTreeMap<TableId, BTreeMap<String, String>>,
+    /// Only in the states that a transaction sees.
+    #[serde(skip)]
+    pub(crate) drafts: BTreeMap<TableId, Arc<super::drafts::Draft>>,
 }
 
 // Not for all maps: a second `PartialEq` keeps `map == iterator.collect()` from being inferred.

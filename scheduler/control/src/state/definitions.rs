@@ -15,6 +15,7 @@ use super::{
     AnyCommand, ClusterState, Command, CommentTarget, ForeignKey, NewTable, ObjectChange, Outcome, Table, TableName,
     TransactionPart, ViewRead, WriteRequest, WrittenRecord,
     apply::Applied,
+    drafts::Extension,
     undo::{Rebuilt, Stamp},
 };
 
@@ -36,6 +37,12 @@ pub enum Step {
     ForeignKey { table: TableId, name: String, key: Option<ForeignKey> },
     /// A command that concerns no stored row.
     Apply(Box<AnyCommand>),
+    /// A command that changes the columns, constraints or options of a table, in its [draft](super::drafts).
+    Alter { table: TableId, command: Box<AnyCommand> },
+    /// Hides the working columns of the transaction. Such steps come first.
+    Extended(Extension),
+    /// From here on, working columns hold the values of added ones. `columns` has the working name of each.
+    UseWorkingColumns { table: TableId, columns: BTreeMap<String, String> },
 }
 
 /// The tables and views that steps drop, rename or replace, as they were before.
@@ -75,9 +82,21 @@ impl Step {
         }
     }
 
-    /// The table whose defaults or indexes it changes.
+    /// The table whose definition it changes.
     #[must_use]
     pub fn altered(&self) -> Option<TableId> {
+        if let Self::Alter { table, .. } = self { Some(*table) } else { self.constrained() }
+    }
+
+    /// The table whose options it sets.
+    #[must_use]
+    pub fn adjusted(&self) -> Option<TableId> {
+        let Self::Alter { table, command } = self else { return None };
+        matches!(command.as_released()?, Command::SetParams { .. }).then_some(*table)
+    }
+
+    /// The table whose defaults or indexes it changes without a draft, as at cluster version 3.
+    fn constrained(&self) -> Option<TableId> {
         let Self::Apply(command) = self else { return None };
         if let Command::AlterConstraints(change) = command.as_released()? { Some(change.table) } else { None }
     }
@@ -86,7 +105,7 @@ impl Step {
     #[must_use]
     pub fn may_name_column(&self, column: &str) -> bool {
         match self {
-            Self::Create { .. } => false,
+            Self::Create { .. } | Self::Alter { .. } | Self::Extended(_) | Self::UseWorkingColumns { .. } => false,
             Self::Rebuild { .. } | Self::Swap(_) => true,
             Self::ForeignKey { key, .. } => {
                 key.as_ref().is_some_and(|key| key.columns.iter().chain(&key.referenced).any(|name| name == column))
@@ -105,7 +124,8 @@ impl Definitions {
         // No wildcard: the author of a new step has to decide.
         let since = |step: &Step| match step {
             Step::Create { .. } | Step::Rebuild { .. } | Step::ForeignKey { .. } => ClusterVersion::V3,
-            Step::Swap(_) => ClusterVersion::V4,
+            Step::Swap(_) | Step::Extended(_) | Step::UseWorkingColumns { .. } => ClusterVersion::V4,
+            Step::Alter { command, .. } => command.since().max(ClusterVersion::V4),
             Step::Apply(command) => command.since(),
         };
         self.steps.iter().map(since).fold(ClusterVersion::V3, Ord::max)
@@ -173,7 +193,7 @@ impl ClusterState {
     }
 
     fn altered_by(&mut self, step: &Step) -> Option<&mut Table> {
-        self.tables.get_mut(&step.altered()?).map(Arc::make_mut)
+        self.tables.get_mut(&step.constrained()?).map(Arc::make_mut)
     }
 
     fn take_step(&mut self, step: &Step, now_ms: u64) -> Result<()> {
@@ -204,6 +224,9 @@ impl ClusterState {
             Step::Swap(swap) => self.swap_in(&swap),
             Step::ForeignKey { table, name, key } => self.set_foreign_key(table, name, key),
             Step::Apply(command) => self.execute_any(*command, now_ms).map(drop),
+            Step::Alter { table, command } => self.alter_draft(table, *command, now_ms),
+            Step::Extended(extension) => self.hide_extension(extension, now_ms),
+            Step::UseWorkingColumns { table, columns } => self.use_working_columns(table, columns, now_ms),
         }
     }
 
@@ -261,6 +284,7 @@ impl ClusterState {
         if Displaced::between(self, &next) != definitions.displaced {
             return Err(conflict("a name stands for another table or view now"));
         }
+        next.settle_drafts().map_err(|error| conflict(&error.message))?;
         for step in &definitions.steps {
             if let Some(table) = next.altered_by(step) {
                 table.schema_version += 1;

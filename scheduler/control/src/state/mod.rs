@@ -27,6 +27,8 @@ mod datasets;
 #[doc(hidden)]
 pub mod definitions;
 mod departures;
+#[doc(hidden)]
+pub mod drafts;
 mod emptied;
 mod enums;
 mod executors;

@@ -154,6 +154,7 @@ impl ClusterState {
             grants: self.grants_as_of(snapshot),
             accounts: self.accounts_as_of(snapshot),
             objects: Arc::clone(&snapshot.objects),
+            drafts: snapshot.drafts.clone(),
             ..self.clone()
         }
     }

@@ -12,6 +12,8 @@ pub mod definition;
 mod described;
 #[doc(hidden)]
 pub mod disks;
+#[doc(hidden)]
+pub mod drafts;
 mod dropped;
 #[doc(hidden)]
 pub mod effects;
@@ -56,7 +58,7 @@ use ancho_common::{
     error::{Error, Refinement, Result as CommonResult},
     tree::PlanTree,
 };
-use ancho_control::state::{Access, ClusterState, Table, TableName, is_internal_schema, lookup::awaited};
+use ancho_control::state::{Access, ClusterState, TableName, is_internal_schema, lookup::awaited};
 use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
 use datafusion::{
@@ -74,7 +76,6 @@ use futures::FutureExt;
 use self::{
     federation::{DatasetTable, Federation},
     loads::RunningLoads,
-    table::AnchoTable,
     views::ViewTable,
 };
 
@@ -237,11 +238,8 @@ impl SchemaProvider for TableSchema {
         if let Some(dataset) = table.and_then(|table| self.federation.as_ref()?.table(&self.state, table)) {
             return Ok(Some(Arc::new(dataset)));
         }
-        let provider = |t: &Arc<Table>| match self.row_ids {
-            false => AnchoTable::for_clients(Arc::clone(t)),
-            true => AnchoTable::with_row_ids(Arc::clone(t)),
-        };
-        Ok(table.map(|t| Arc::new(provider(t)) as Arc<dyn TableProvider>))
+        let shown = if self.row_ids { drafts::Shown::WithRowIds } else { drafts::Shown::ToClients };
+        Ok(table.map(|table| drafts::showing(&self.state, table, shown)).transpose()?)
     }
 
     fn table_exist(&self, name: &str) -> bool {

@@ -245,6 +245,7 @@ fn predecessor<'a>(state: &'a ClusterState, name: &TableName, at_ms: u64) -> Opt
 }
 
 fn at_point(session: &dyn Session, topology: &Topology, table: &Arc<Table>, point: Point) -> Result<Past> {
+    let table = &topology.state.as_stored(table);
     if table.partitions.keys().any(|partition| topology.staged.contains_key(partition)) {
         return Err(Error::unsupported(format!(
             "this transaction has changed table {}, so its former versions can only be read in another one",

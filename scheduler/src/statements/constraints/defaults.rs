@@ -76,7 +76,7 @@ async fn planned(session: &SessionState, defaults: &[(FieldRef, String)]) -> Res
 
 /// Computes a default once, so that one that cannot work is refused when it is declared. Returns the value if all rows of
 /// a statement get the same.
-pub(super) async fn constant(session: &SessionState, column: &FieldRef, sql: &str) -> Result<Option<ArrayRef>> {
+pub(crate) async fn constant(session: &SessionState, column: &FieldRef, sql: &str) -> Result<Option<ArrayRef>> {
     let value = planned(session, &[(Arc::clone(column), sql.to_owned())]).await?;
     let is_volatile = value.expr.iter().any(Expr::is_volatile);
     let mut values = Evaluator::new(session, value)?.evaluate(&blank(1)?)?;

@@ -8,5 +8,5 @@ pub(super) mod identity;
 pub(super) mod like;
 pub(super) mod options;
 mod primary_key;
-pub(super) mod text;
+pub(crate) mod text;
 mod validate;

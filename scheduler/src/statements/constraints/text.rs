@@ -51,6 +51,18 @@ pub(super) fn renamed(sql: &str, from: &str, to: &str) -> Result<String> {
     Ok(to_sql(&expr))
 }
 
+/// The expression with other names for any number of columns.
+pub(crate) fn with_names(sql: &str, names: &std::collections::BTreeMap<String, String>) -> Result<String> {
+    let (mut expr, mut is_changed) = (parse(sql)?, false);
+    each_column(&mut expr, |name| {
+        let column = folded(name);
+        if let Some(to) = names.get(&column).filter(|to| **to != column) {
+            (*name, is_changed) = (Ident::with_quote('"', to), true);
+        }
+    });
+    Ok(if is_changed { to_sql(&expr) } else { sql.to_owned() })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,7 +7,7 @@ use ancho_common::{
     error::{Error, Result},
     walk::Walk,
 };
-use ancho_control::state::{ClusterState, Table};
+use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{federation::writable, object_name},
@@ -127,6 +127,13 @@ impl VisitorMut for Define<'_> {
 pub fn updates_rows(insert: &Insert) -> bool {
     insert.or == Some(SqliteOnConflict::Replace)
         || matches!(&insert.on, Some(OnInsert::OnConflict(on)) if matches!(on.action, OnConflictAction::DoUpdate(_)))
+}
+
+/// The table of an `INSERT`.
+pub(crate) fn table(statement: &DfStatement) -> Option<TableName> {
+    let DfStatement::Statement(sql) = statement else { return None };
+    let Sql::Insert(Insert { table: TableObject::TableName(name), .. }) = sql.as_ref() else { return None };
+    object_name(name).ok()
 }
 
 /// What an `INSERT` writes. If it `runs`, planning may already compute its list of values.

@@ -120,6 +120,10 @@ impl Change {
         matches!(self.form, Form::Truncate { cascades: true, .. })
     }
 
+    pub(crate) fn only_deletes(&self) -> bool {
+        matches!(self.form, Form::Truncate { .. } | Form::Delete(_))
+    }
+
     /// Whether it is `TRUNCATE … RESTART IDENTITY`.
     pub(crate) fn restarts_identity(&self) -> bool {
         matches!(self.form, Form::Truncate { restarts_identity: true, .. })

@@ -33,6 +33,7 @@ use crate::{
     statements::prepare::parameter_schema,
     write::{
         WriteKind,
+        drafts::Translation,
         draws::Draws,
         expressions::{nullable, table_of},
         held::HeldWrite,
@@ -117,7 +118,8 @@ impl StatementContext {
         let rows = in_columns(in_key_order(&table, rows)?, &table.name.to_string(), &fields)?;
         let (mut held, memory) = caller.unless_gone(Box::pin(hold(attempt, rows, &fields))).await?;
         let writer = Box::new(self.writer().clone().with_draws(Draws::of(attempt)));
-        if let Some(generator) = Box::pin(writer.generator(&table, kind)).await? {
+        let stored = Translation::of(state, &table, form)?.map(|translation| Box::new(translation.in_new_order()));
+        if let Some(generator) = Box::pin(writer.generator(stored.as_deref().unwrap_or(&table), kind)).await? {
             let completed = caller.unless_gone(generator.complete(&held)).await;
             held = completed
                 .map_err(|error| self.hide_values(error, &table.name, matches!(kind, WriteKind::Change(_))))?;

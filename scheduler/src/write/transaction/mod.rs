@@ -29,6 +29,7 @@ use ancho_common::error::{Error, ErrorKind};
 
 use crate::retry::surface;
 
+pub(crate) use open::LostRun;
 pub use open::{Transaction, Transactions};
 pub(super) use own::{OwnWrite, OwnWrites};
 pub(crate) use stream::{ChangeWrite, StreamTransaction};

@@ -1,15 +1,17 @@
 //! The transactions that this scheduler has begun.
 mod definitions;
+mod extensions;
 mod savepoints;
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque},
     sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
 use ancho_common::{
     error::{Error, ErrorKind, Refinement, Result},
+    ids::TableId,
     release::ClusterVersion,
 };
 use ancho_control::state::{ClusterState, definitions::Definitions};
@@ -23,6 +25,7 @@ use tokio::sync::MutexGuard;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
+pub(crate) use self::definitions::LostRun;
 use super::{
     applied::{Applied, Summary},
     own::{OwnWrite, OwnWrites},
@@ -60,6 +63,8 @@ pub struct Transaction {
     /// Its statements and its commit wait here for each other before admission, so that they hold no slots meanwhile.
     pub(crate) queue: tokio::sync::Mutex<()>,
     reads: Arc<ReadSet>,
+    /// What its DDL has read, to verify a constraint or to copy a table.
+    premises: Arc<ReadSet>,
     inner: Mutex<Inner>,
 }
 
@@ -103,6 +108,8 @@ struct Inner {
     defining: Option<CancellationToken>,
     /// Why its DDL could not be applied to the last state that it read.
     lost_definitions: Option<Error>,
+    redefined: Option<definitions::Redefined>,
+    extended: BTreeMap<TableId, extensions::Extended>,
 }
 
 impl Inner {
@@ -154,6 +161,8 @@ impl Transaction {
             definitions: Definitions::default(),
             defining: None,
             lost_definitions: None,
+            redefined: None,
+            extended: BTreeMap::new(),
         };
         let id = Uuid::now_v7().to_string();
         Self {
@@ -162,6 +171,7 @@ impl Transaction {
             turn: tokio::sync::Mutex::default(),
             queue: tokio::sync::Mutex::default(),
             reads: Arc::default(),
+            premises: Arc::default(),
             inner: Mutex::new(inner),
         }
     }
@@ -238,9 +248,10 @@ impl Transaction {
         if std::mem::take(&mut inner.is_suspended) {
             inner.is_outdated |= !self.reads.is_current_in(newest);
         }
-        let (snapshot, _) = inner.snapshot.get_or_insert_with(|| (Arc::clone(newest), Instant::now()));
-        let seen = if Arc::ptr_eq(snapshot, newest) { Arc::clone(newest) } else { Arc::new(newest.as_of(snapshot)) };
-        let seen = inner.redefined(seen, newest, &self.id);
+        let snapshot = Arc::clone(&inner.snapshot.get_or_insert_with(|| (Arc::clone(newest), Instant::now())).0);
+        let seen = inner.redefined(newest, &self.id).unwrap_or_else(|| {
+            if Arc::ptr_eq(&snapshot, newest) { snapshot } else { Arc::new(newest.as_of(&snapshot)) }
+        });
         inner.own.with_infinite_bounds(seen)
     }
 
@@ -285,7 +296,7 @@ impl Transaction {
     /// What it reads from now on is the newest state.
     pub(crate) fn renew(&self) {
         let mut inner = self.inner.lock();
-        (inner.snapshot, inner.claim) = (None, None);
+        (inner.snapshot, inner.claim, inner.redefined) = (None, None, None);
     }
 
     /// What it has staged in which partition.
@@ -507,7 +518,8 @@ impl Transactions {
         if error.is_some_and(|error| error.kind == ErrorKind::Conflict)
             && let Some(key) = inner.retry_key.take()
         {
-            let tables = transaction.reads.table_ids_in(&self.writer.node.state());
+            let mut tables = transaction.reads.table_ids_in(&self.writer.node.state());
+            tables.extend(transaction.premises.table_ids());
             self.retries.add(key, tables, inner.work, inner.lost);
         }
     }
@@ -560,6 +572,7 @@ impl Transactions {
         self.known.lock().end(id, ended);
         if is_discarded {
             self.discard_saved(&transaction).await;
+            self.remove_extensions(&transaction).await;
         }
         outcome
     }
@@ -575,8 +588,7 @@ impl Transactions {
             let text = format!("nothing was committed: a statement of the transaction had failed ({})", failed.message);
             return Err(Error::new(failed.kind, text));
         }
-        let definitions =
-            Some(Box::new(transaction.inner.lock().definitions.clone())).filter(|all| !all.steps.is_empty());
+        let definitions = transaction.inner.lock().all_definitions();
         if own.is_empty() && definitions.is_none() {
             return Ok(());
         }
@@ -594,6 +606,9 @@ impl Transactions {
         let writer = Writer { definitions, ..self.writer.with_reads(reads) };
         let written: Vec<_> = own.iter().map(|write| write.target.table_id).collect();
         let Err(mut error) = writer.commit_transaction(&mut own, Some(asked_by(caller, rows)), caller).await else {
+            if let Some(definitions) = &writer.definitions {
+                Box::pin(self.begin_journals(&definitions.steps, caller)).await;
+            }
             return Ok(());
         };
         let Some((snapshot, _)) = transaction.inner.lock().snapshot.clone() else { return Err(error) };
@@ -668,6 +683,7 @@ impl Transactions {
         let mut own = std::mem::take(&mut transaction.inner.lock().own);
         self.writer.discard_transaction(&mut own).await;
         self.discard_saved(&transaction).await;
+        self.remove_extensions(&transaction).await;
     }
 }
 

@@ -84,7 +84,7 @@ impl OwnWrites {
     pub(crate) fn with_infinite_bounds(&self, mut state: Arc<ClusterState>) -> Arc<ClusterState> {
         for (write, part) in self.writes.iter().flat_map(|write| write.parts.iter().map(move |part| (write, part))) {
             let Some(table) = state.tables.get(&write.target.table_id).cloned() else { continue };
-            for (index, (staged, field)) in part.columns.iter().zip(table.schema.0.fields()).enumerate() {
+            for (index, (staged, field)) in part.columns.iter().zip(write.target.schema.fields()).enumerate() {
                 for bound in staged.min.iter().chain(&staged.max) {
                     if infinity::is_bound(Some(bound), field.data_type())
                         && let Some(changed) = Arc::make_mut(&mut state).tables.get_mut(&table.id)

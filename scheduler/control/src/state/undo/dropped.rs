@@ -107,6 +107,10 @@ impl ClusterState {
 
     /// Drops a table for a user, who may want it back. A dataset comes back by its spec.
     pub(in crate::state) fn retire_table(&mut self, id: TableId) {
+        // A table is kept only with the columns that its partitions have.
+        if self.settle_draft(id).is_err() {
+            return self.remove_table(id);
+        }
         let Some(table) = self.tables.get(&id).cloned() else { return };
         self.forget_relayout(id);
         let retention = self.undo_retention(&table);

@@ -1,5 +1,9 @@
 //! The DDL that a transaction defers to its commit.
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use ancho_common::{
     error::{Error, Result},
@@ -7,30 +11,69 @@ use ancho_common::{
     limits::too_large,
 };
 use ancho_control::state::{
-    ClusterState,
-    definitions::{Displaced, Step, pending_schema},
+    ClusterState, Table,
+    definitions::{Definitions, Displaced, Step, pending_schema},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::reads::ReadSet;
-use futures::future::BoxFuture;
+use futures::{FutureExt, future::BoxFuture};
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::{Inner, Transaction, Transactions};
+use crate::write::serializable::Reserved;
 
-/// Each statement applies all earlier steps to the state that it reads.
+/// After each change of the cluster state, a statement applies all earlier steps again.
 const MAX_STEPS: usize = 2000;
 
+/// The last state that a transaction's steps were applied to.
+#[derive(Debug)]
+pub(super) struct Redefined {
+    newest: Arc<ClusterState>,
+    before: Arc<ClusterState>,
+    after: Arc<ClusterState>,
+}
+
+/// What the next run of a statement learns from one that has lost.
+#[derive(Debug, Default)]
+pub(crate) struct LostRun {
+    /// Those whose rows must not change under it.
+    tables: BTreeSet<TableId>,
+    took: Duration,
+}
+
 impl Inner {
-    /// Its snapshot after its own DDL.
-    pub(super) fn redefined(&mut self, seen: Arc<ClusterState>, newest: &ClusterState, id: &str) -> Arc<ClusterState> {
-        if self.defining.is_none() {
-            return seen;
-        }
-        let redefined = ClusterState::clone(&seen).with_pending(newest, id).after_steps(&self.definitions.steps, 0);
+    /// Its snapshot before and after its own DDL.
+    fn redefine(&mut self, newest: &Arc<ClusterState>, id: &str) -> Result<&mut Redefined> {
+        let known = self.redefined.take().filter(|known| Arc::ptr_eq(&known.newest, newest));
+        let redefined = match known {
+            Some(known) => known,
+            None => {
+                let (snapshot, _) = self.snapshot.as_ref().ok_or_else(|| Error::internal("DDL before the snapshot"))?;
+                let before = newest.as_of(snapshot).with_pending(newest, id);
+                let hidden = before.clone().after_steps(&self.extension_steps(), 0)?;
+                let after = hidden.after_steps(&self.definitions.steps, 0)?;
+                Redefined { newest: Arc::clone(newest), before: Arc::new(before), after: Arc::new(after) }
+            }
+        };
+        Ok(self.redefined.insert(redefined))
+    }
+
+    /// Its snapshot after its own DDL, if it has any that still applies.
+    pub(super) fn redefined(&mut self, newest: &Arc<ClusterState>, id: &str) -> Option<Arc<ClusterState>> {
+        self.defining.as_ref()?;
+        let redefined = self.redefine(newest, id).map(|redefined| Arc::clone(&redefined.after));
         self.lost_definitions = redefined.as_ref().err().map(|error| {
             Error::conflict(format!("earlier DDL of the transaction no longer applies: {}", error.message))
         });
-        redefined.map_or(seen, Arc::new)
+        redefined.ok()
+    }
+
+    /// What its commit applies after the rows.
+    pub(super) fn all_definitions(&self) -> Option<Box<Definitions>> {
+        let mut all = Box::new(self.definitions.clone());
+        all.steps.splice(..0, self.extension_steps());
+        (!all.steps.is_empty()).then_some(all)
     }
 }
 
@@ -46,16 +89,19 @@ impl Transaction {
     }
 
     /// Adds a step, unless it is refused on what the transaction sees.
-    pub(crate) fn defer(&self, newest: &ClusterState, step: Step) -> Result<()> {
+    pub(crate) fn defer(&self, newest: &Arc<ClusterState>, step: Step) -> Result<()> {
         let mut inner = self.inner.lock();
         if inner.definitions.steps.len() >= MAX_STEPS {
             return Err(too_large(format!("a transaction may change {MAX_STEPS} definitions")));
         }
-        let (snapshot, _) = inner.snapshot.as_ref().ok_or_else(|| Error::internal("DDL before the snapshot"))?;
-        let before = newest.as_of(snapshot).with_pending(newest, &self.id);
-        let after =
-            before.clone().after_steps(&inner.definitions.steps, 0)?.after_steps(std::slice::from_ref(&step), 0)?;
-        inner.definitions.displaced = Displaced::between(&before, &after);
+        if inner.defining.is_none() {
+            // Its snapshot may have been renewed since a step was refused.
+            inner.redefined = None;
+        }
+        let Redefined { before, after, .. } = inner.redefine(newest, &self.id)?;
+        *after = Arc::new(ClusterState::clone(after).after_steps(std::slice::from_ref(&step), 0)?);
+        let displaced = Displaced::between(before, after);
+        inner.definitions.displaced = displaced;
         inner.definitions.steps.push(step);
         inner.defining.get_or_insert_default();
         Ok(())
@@ -77,6 +123,20 @@ impl Transaction {
         steps.any(|step| step.may_name_column(column))
     }
 
+    /// What its DDL has read. The commit validates that at every isolation level.
+    pub(crate) fn premises(&self) -> &Arc<ReadSet> {
+        &self.premises
+    }
+
+    /// Makes the commit fail if another write has changed any row of a table since the snapshot.
+    pub(crate) fn depend_on(&self, table: &Table) {
+        // The commit leaves out the tables that the transaction has created.
+        let stored = self.inner.lock().snapshot.as_ref().and_then(|(state, _)| state.tables.get(&table.id).cloned());
+        if let Some(stored) = stored {
+            self.premises.record_all(&stored);
+        }
+    }
+
     /// The reads that its commit depends on. Those of a table that it drops or renames always count, or a copy of that
     /// table could lack committed rows.
     pub(super) fn validated_reads(&self, all: bool) -> Arc<ReadSet> {
@@ -84,7 +144,8 @@ impl Transaction {
         match inner.snapshot.as_ref().filter(|_| inner.defining.is_some()) {
             Some((snapshot, _)) => {
                 let displaced: BTreeSet<TableId> = inner.definitions.displaced.tables.keys().copied().collect();
-                Arc::new(self.reads.of_committed(snapshot, (!all).then_some(&displaced)))
+                let reads = self.reads.of_committed(snapshot, (!all).then_some(&displaced));
+                Arc::new(reads.and(self.premises.of_committed(snapshot, None)))
             }
             None if all => Arc::clone(&self.reads),
             None => Arc::default(),
@@ -93,18 +154,51 @@ impl Transaction {
 }
 
 impl Transactions {
-    /// Runs the steps of one statement as a transaction, which has no time limit.
+    /// Runs the steps of one statement as a transaction, which has no time limit. After a `lost` run it reserves the tables
+    /// that its DDL has read, so that their writers do not starve it.
     pub(crate) async fn run_alone<'a>(
         &self,
         caller: &Caller,
+        lost: &Mutex<LostRun>,
         work: impl FnOnce(Arc<Transaction>) -> BoxFuture<'a, Result<u64>>,
     ) -> Result<u64> {
-        let transaction = Arc::new(Transaction::new());
-        match work(Arc::clone(&transaction)).await {
+        let (transaction, LostRun { tables, took }) = (Arc::new(Transaction::new()), std::mem::take(&mut *lost.lock()));
+        if !tables.is_empty() {
+            let _aside = caller.step_aside();
+            let waiting = Reserved::acquire(&self.writer.node, tables, took).map(Ok::<_, Error>);
+            let reserved = caller.unless_gone(waiting.boxed()).await?;
+            transaction.inner.lock().reserved = reserved;
+        }
+        let started = Instant::now();
+        let outcome = match work(Arc::clone(&transaction)).await {
             Ok(rows) => Box::pin(self.apply(&transaction, caller)).await.map(|()| rows),
             Err(error) => {
                 self.writer.discard_transaction(&mut transaction.take_writes()).await;
                 Err(error)
+            }
+        };
+        if outcome.is_err() {
+            *lost.lock() = LostRun { tables: transaction.premises.table_ids(), took: started.elapsed() };
+            self.remove_extensions(&transaction).await;
+        }
+        outcome
+    }
+
+    /// Brings the rows of the tables whose options a commit has set into the object store, if they now ask for that.
+    pub(super) async fn begin_journals(&self, steps: &[Step], caller: &Caller) {
+        let tables: BTreeSet<TableId> = steps.iter().filter_map(Step::adjusted).collect();
+        for id in tables {
+            let upload = async {
+                let state = self.writer.node.linearizable().await?;
+                let Some(table) = state.tables.get(&id).filter(|table| !table.is_hidden()) else { return Ok(()) };
+                self.writer.begin_journals(&state, table).await.map_err(|error| error.context(&table.name.to_string()))
+            };
+            if let Err(error) = caller.unless_gone(upload.boxed()).await {
+                caller.context().notices.warn(format!(
+                    "the transaction is committed, but rows are not in the object store yet; set the table's options \
+                     again: {}",
+                    error.message
+                ));
             }
         }
     }

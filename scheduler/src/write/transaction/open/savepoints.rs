@@ -96,6 +96,7 @@ impl Transactions {
             inner.keep_savepoints(at + 1);
             let saved = inner.savepoints[at].clone();
             inner.definitions.steps.truncate(saved.steps);
+            inner.redefined = None;
             inner.definitions.displaced.clone_from(&saved.displaced);
             inner.settings.roll_back_to(saved.settings);
             (inner.rows, inner.read_only, inner.touched) = (saved.rows, saved.read_only, Instant::now());
