@@ -39,7 +39,7 @@ def observe(url: str) -> Observations:
     for command in ["d customers", "d+ customers", 'd+ shop."Order Lines"', "d events*", "d recent", "d missing"]:
         yield command, psql(url, "-c", f"\\{command}")
     for table in ["players", "teams"]:
-        yield table, psql(url, "-c", f"\\d {table}").replace(" NOT ENFORCED", "")
+        yield table, psql(url, "-c", f"\\d {table}")
     # PostgreSQL formats the query anew.
     yield "view", re.sub(r"\s+|events\.", "", psql(url, "-c", r"\d+ recent"))
     yield "du", ["Superuser" in role["Attributes"] for role in listing(url, r"\du") if role["Role name"] == user]

@@ -52,7 +52,7 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
             names.iter().map(|name| on(Privilege::Drop, name)).collect::<Result<_>>()?
         }
         Statement::AlterTable(alter) => match (alter.index(), alter.new_name()) {
-            (Some(statement), _) => of_index(statement, state)?,
+            (Some(statement), _) => of_index(statement, state),
             (None, Some(to)) => to_rename(&alter.target()?, &object_name(to)?),
             (None, None) if alter.adds_constraint() => {
                 vec![Need::Table(Privilege::Alter, alter.target()?), Need::Table(Privilege::Select, alter.target()?)]
@@ -74,16 +74,16 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
     })
 }
 
-fn of_index(statement: &IndexStatement, state: &ClusterState) -> Result<Vec<Need>> {
+fn of_index(statement: &IndexStatement, state: &ClusterState) -> Vec<Need> {
     let mut needs = Vec::new();
-    for table in statement.targets(state)? {
+    for table in statement.targets(state) {
         needs.push(Need::Table(Privilege::Alter, table.clone()));
         needs.extend(statement.reads_rows().then_some(Need::Table(Privilege::Select, table)));
     }
     if needs.is_empty() {
         needs.push(Need::Role(Role::Write, "an index that does not exist"));
     }
-    Ok(needs)
+    needs
 }
 
 /// The event under which a statement is audited, if it is.

@@ -122,7 +122,7 @@ impl AlterTable {
     /// # Errors
     /// `Unsupported`, saying what is supported instead.
     pub fn create_index(index: ast::CreateIndex) -> Result<Self> {
-        IndexStatement::create(index).map(Self::of_index)
+        IndexStatement::create(&index).map(Self::of_index)
     }
 
     pub(super) fn of_index(statement: IndexStatement) -> Self {

@@ -56,6 +56,7 @@ pub async fn create_request(
     parameters: Option<&RecordBatch>,
 ) -> Result<CreateRequest> {
     refuse_unsupported(&create)?;
+    let details = super::indexes::tuning::take(&mut create);
     let partition_by = create.partition_by.take().map(|all| expressions(&members(*all))).unwrap_or_default();
     let mut params = table_params(std::mem::replace(&mut create.table_options, CreateTableOptions::None))?;
     if let Some(WrappedCollection::NoWrapping(list) | WrappedCollection::Parentheses(list)) = create.cluster_by.take() {
@@ -100,21 +101,10 @@ pub async fn create_request(
     check_new_partitions(&table.name.to_string(), 0, table.partitions.len())?;
     ancho_planner::catalog::aggregates::check_filters(session, &table.schema.0, &table.params)?;
     Box::pin(declarations.add_to(session, &mut table)).await?;
+    super::indexes::tuning::store(session, details, &mut table)?;
     let table =
         NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };
     Ok(CreateRequest { table, query: has_query.then_some(input) })
-}
-
-/// Data files never change, so they have no free space to keep.
-pub(super) fn ignore_fillfactor(create: &mut CreateTable) {
-    let CreateTableOptions::With(options) = &mut create.table_options else { return };
-    let count = options.len();
-    options.retain(
-        |option| !matches!(option, SqlOption::KeyValue { key, .. } if key.value.eq_ignore_ascii_case("fillfactor")),
-    );
-    if options.len() < count {
-        ancho_common::ignored::note("fillfactor");
-    }
 }
 
 fn refuse_unsupported(create: &CreateTable) -> Result<()> {

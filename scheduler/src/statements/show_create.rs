@@ -96,12 +96,16 @@ fn materialized_definition(table: &Table) -> Result<String> {
         text += &format!(" WITH ({})", options.join(", "));
     }
     text += &format!(" AS\n{}", query.sql);
-    for (name, columns) in &constraints.indexes {
+    for (name, form) in &constraints.index_forms()? {
         let kind = if constraints.named.contains_key(name) { "UNIQUE INDEX" } else { "INDEX" };
-        text +=
-            &format!(";\nCREATE {kind} {} ON {} ({})", identifier(name), qualified(&table.name), identifiers(columns));
+        text += &format!(";\nCREATE {kind} {} ON {} {}", identifier(name), qualified(&table.name), index_form(form));
     }
     Ok(text)
+}
+
+fn index_form(form: &ancho_control::state::details::IndexForm) -> String {
+    let sql = form.sql(identifier);
+    sql.strip_prefix("USING btree ").map(str::to_owned).unwrap_or(sql)
 }
 
 /// The start of the statement that creates a table or view.
@@ -146,9 +150,8 @@ fn definition(state: &ClusterState, table: &Table, states_local: bool) -> Result
         text += &format!("\nCLUSTER BY ({})", identifiers(&cluster_by));
     }
     // These only name what the option `indexes` lists. A unique index also has its constraint among the elements.
-    for (name, columns) in table.constraints()?.indexes {
-        text +=
-            &format!(";\nCREATE INDEX {} ON {} ({})", identifier(&name), qualified(&table.name), identifiers(&columns));
+    for (name, form) in &table.constraints()?.index_forms()? {
+        text += &format!(";\nCREATE INDEX {} ON {} {}", identifier(name), qualified(&table.name), index_form(form));
     }
     Ok(match &table.dataset {
         None => text,

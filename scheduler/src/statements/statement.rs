@@ -123,6 +123,11 @@ impl Statement {
         if let Some(command) = SessionCommand::parse(text) {
             return command.map(SettingStatement::Session).map(Self::Setting);
         }
+        if matches!(text.verb(), Verb::Create | Verb::Alter | Verb::AlterMaterialized | Verb::Comment)
+            && let Some(statement) = IndexStatement::parse(text, names)?
+        {
+            return Ok(Self::AlterTable(Box::new(AlterTable::of_index(statement))));
+        }
         match text.verb() {
             Verb::Vacuum => super::vacuum::parse(text, names),
             Verb::CreateClass => whole(text, classes::create).map(Self::Workload),
@@ -187,6 +192,11 @@ impl Statement {
             )));
         }
         ancho_sql::ast::clauses::resolve_drop(&mut first)?;
+        if let DfStatement::Statement(parsed) = &mut first
+            && let Sql::CreateTable(create) = parsed.as_mut()
+        {
+            super::indexes::tuning::prepare(create, sql);
+        }
         if let Some(statement) = CatalogStatement::of(&first, sql, names)? {
             if let DfStatement::Statement(sql) = &first
                 && let Sql::Drop { object_type: ast::ObjectType::Table | ast::ObjectType::Schema, purge: true, .. } =
@@ -226,8 +236,7 @@ impl Statement {
             return Ok(Self::Change(change));
         }
         match sql {
-            Sql::CreateTable(mut create) => {
-                super::ddl::ignore_fillfactor(&mut create);
+            Sql::CreateTable(create) => {
                 // For the notices. A wrong definition is refused when the statement runs.
                 let _ = super::constraints::options::check(&create.columns);
                 Ok(Self::CreateTable(Box::new(create)))
@@ -266,7 +275,7 @@ impl Statement {
             }
             Sql::CreateIndex(index) => Ok(Self::AlterTable(Box::new(AlterTable::create_index(index)?))),
             Sql::Drop { object_type: ast::ObjectType::Index, if_exists, names, table: None, .. } => {
-                Ok(Self::AlterTable(Box::new(AlterTable::of_index(IndexStatement::drop(names, if_exists)?))))
+                Ok(Self::AlterTable(Box::new(AlterTable::of_index(IndexStatement::drop(&names, if_exists)?))))
             }
             Sql::OptimizeTable {
                 name,

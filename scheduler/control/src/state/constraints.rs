@@ -34,7 +34,7 @@ const MAX_BYTES: usize = 256 << 10;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Constraints {
-    /// Default expressions by column.
+    /// Default expressions by column. One reserved entry holds further details of the table.
     pub defaults: BTreeMap<String, String>,
     /// `CHECK` and `UNIQUE` constraints by name.
     pub named: BTreeMap<String, Constraint>,
@@ -165,7 +165,9 @@ impl ClusterState {
     /// The table of a schema that has an index of this name.
     #[must_use]
     pub fn table_of_index(&self, schema: &str, index: &str) -> Option<&Arc<Table>> {
-        let has_index = |table: &Table| table.constraints().is_ok_and(|found| found.indexes.contains_key(index));
+        let has_index = |table: &Table| {
+            table.constraints().and_then(|found| found.index_forms()).is_ok_and(|forms| forms.contains_key(index))
+        };
         self.listed().find(|table| table.name.schema == schema && has_index(table))
     }
 
@@ -178,8 +180,8 @@ impl ClusterState {
                 table.name
             )));
         }
-        let known = table.constraints()?.indexes;
-        let mut new_names = constraints.indexes.keys().filter(|name| !known.contains_key(*name));
+        let (known, wanted) = (table.constraints()?.index_forms()?, constraints.index_forms()?);
+        let mut new_names = wanted.keys().filter(|name| !known.contains_key(*name));
         if let Some(name) = new_names.find(|name| self.table_of_index(&table.name.schema, name).is_some()) {
             return Err(Error::already_exists(format!("index {name} already exists")));
         }

@@ -28,6 +28,8 @@ mod datasets;
 pub mod definitions;
 mod departures;
 #[doc(hidden)]
+pub mod details;
+#[doc(hidden)]
 pub mod drafts;
 mod emptied;
 mod enums;

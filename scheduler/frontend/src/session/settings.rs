@@ -190,7 +190,9 @@ impl Settings {
             "planning_timeout" => values::duration_text(self.planning_timeout.unwrap_or_default()),
             "statement_timeout" => values::duration_text(self.statement_timeout.unwrap_or_default()),
             "result_endpoints" => self.result_endpoints().to_string(),
-            "schema" => self.search_path.first().map_or("public", String::as_str).to_owned(),
+            "schema" => {
+                self.search_path.first().filter(|name| !name.is_empty()).map_or("public", String::as_str).to_owned()
+            }
             "search_path" if self.search_path.is_empty() => "public".to_owned(),
             "search_path" => values::names_text(&self.search_path),
             "short_paths" => values::switch_text(self.short_paths()),
@@ -238,6 +240,7 @@ impl Settings {
                 self.result_endpoints = (count > 1).then_some(count);
             }
             "schema" => self.search_path = value.filter(|v| !v.is_empty()).map(str::to_owned).into_iter().collect(),
+            "search_path" if matches!(value, Some("" | "\"\"")) => self.search_path = vec![String::new()],
             "search_path" => {
                 let path = values::names(value.unwrap_or_default())
                     .filter(|path| path.len() <= MAX_SCHEMAS && values::names_text(path).len() <= MAX_VALUE_BYTES);
@@ -337,7 +340,7 @@ mod tests {
             ("statement_timeout", "0", "0"),
             ("planning_timeout", "1.5h", "90min"),
             ("search_path", r#" a,B , "c,""d" "#, r#"a, "B", "c,""d""#),
-            ("search_path", "", "public"),
+            ("search_path", "", "\"\""),
             ("result_endpoints", "64", "64"),
             ("dialect", "PostgreSQL", "postgresql"),
             ("short_paths", "FALSE", "off"),

@@ -116,7 +116,9 @@ fn unquoted(part: &str) -> Option<String> {
 
 /// The inverse of [`names`].
 pub(super) fn names_text(names: &[String]) -> String {
-    let is_plain = |name: &str| name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_');
+    let is_plain = |name: &str| {
+        !name.is_empty() && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
+    };
     let names: Vec<String> = names.iter().map(|n| if is_plain(n) { n.clone() } else { quoted_identifier(n) }).collect();
     names.join(", ")
 }

@@ -132,7 +132,12 @@ impl Names<'_> {
         Ok(())
     }
 
-    fn index(&self, name: &mut ObjectName) -> Result<()> {
+    /// Qualifies the name of an index.
+    ///
+    /// # Errors
+    /// As [`Self::existing`].
+    #[doc(hidden)]
+    pub fn index(&self, name: &mut ObjectName) -> Result<()> {
         match (self, unqualified(name)) {
             (Self::Session { state, scope, .. }, Some(index)) => prepend(name, scope.schema_of_index(state, &index)),
             _ => self.qualified(name)?,

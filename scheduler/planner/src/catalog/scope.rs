@@ -64,7 +64,7 @@ impl Scope {
 
     /// The schema of the index that an unqualified name means, or in which it is missing.
     pub(super) fn schema_of_index(&self, state: &ClusterState, index: &str) -> &str {
-        let found = self.searched().find(|schema| state.table_of_index(schema, index).is_some());
+        let found = self.searched().find(|schema| state.table_of_any_index(schema, index).is_some());
         found.or_else(|| self.path().next()).unwrap_or(DEFAULT_SCHEMA)
     }
 
@@ -80,8 +80,14 @@ impl Scope {
                 || !self.searched().any(|schema| contains(state, schema, table)))
     }
 
+    /// After `SET search_path = ''`. Names still mean those of `public`, but the catalog writes each with its schema.
+    pub(super) fn has_empty_path(&self) -> bool {
+        self.search_path == [""]
+    }
+
     pub(super) fn path(&self) -> impl Iterator<Item = &str> {
-        let is_usable = |schema: &&str| !is_temporary_schema(schema) && !is_internal_schema(schema);
+        let is_usable =
+            |schema: &&str| !schema.is_empty() && !is_temporary_schema(schema) && !is_internal_schema(schema);
         let named = self.search_path.iter().map(String::as_str).filter(is_usable);
         let default = named.clone().next().is_none().then_some(DEFAULT_SCHEMA);
         named.chain(default)

@@ -13,8 +13,8 @@ use datafusion::{
         planner::TypePlanner,
         sqlparser::ast::{
             AccessExpr, ArrayElemTypeDef, BinaryOperator, CastKind, DataType, Expr, FunctionArg, FunctionArgExpr,
-            Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem, SetExpr, Statement, Subscript, TableFactor,
-            TableFunctionArgs, Value, VisitorMut,
+            Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem, SetExpr, Statement, Subscript, TableAlias,
+            TableFactor, TableFunctionArgs, Value, VisitorMut,
         },
     },
 };
@@ -26,13 +26,20 @@ use crate::{
 };
 
 const PG_CATALOG: &str = "pg_catalog";
+/// The function that returns the rows of `pg_settings`.
+const ALL_SETTINGS: &str = "pg_show_all_settings";
+/// The hidden column of the catalog's tables that holds the OID of the table.
+#[doc(hidden)]
+pub const TABLE_OID: &str = "tableoid";
+/// Columns of the type `name`, whose subscripts give its characters, from 0.
+const NAMES: [&str; 6] = ["typname", "relname", "nspname", "attname", "proname", "rolname"];
 /// The columns of `pg_index` whose subscripts start at 0.
 const VECTORS: [&str; 4] = ["indkey", "indclass", "indcollation", "indoption"];
 
 pub(crate) fn rewrite(sql: &mut Statement) {
     let has_no_columns = matches!(sql, Statement::Query(query) if query.with.is_none()
         && matches!(query.body.as_ref(), SetExpr::Select(select) if select.from.is_empty()));
-    let mut forms = Forms { dialect: SqlDialect::parsing(), has_no_columns, reads_indexes: false };
+    let mut forms = Forms { dialect: SqlDialect::parsing(), has_no_columns, reads_indexes: false, reads_names: false };
     let _: ControlFlow<()> = sql.walk_mut(&mut forms);
     // In `ancho`, `pg_index` may be a user's table.
     if forms.reads_indexes && forms.dialect.is_postgresql() {
@@ -64,6 +71,7 @@ struct Forms {
     /// Otherwise `current_schema` may be a column in the dialect `ancho`.
     has_no_columns: bool,
     reads_indexes: bool,
+    reads_names: bool,
 }
 
 impl Forms {
@@ -91,6 +99,11 @@ impl VisitorMut for Forms {
             _ => false,
         });
         self.has_no_columns &= select.from.is_empty() && !is_shadowed;
+        self.reads_names |= self.dialect.is_postgresql()
+            && select.from.iter().any(|from| match &from.relation {
+                TableFactor::Table { name, .. } => name.to_string().to_lowercase().starts_with("pg_"),
+                _ => false,
+            });
         for item in &mut select.projection {
             if let SelectItem::UnnamedExpr(Expr::Identifier(name)) = &*item
                 && let Some(called) = self.session_function(name)
@@ -106,7 +119,15 @@ impl VisitorMut for Forms {
             TableFactor::Table { name, args: None, .. } => {
                 self.reads_indexes |= is_named(name, &[PG_CATALOG, "pg_index"]) || is_named(name, &["pg_index"]);
             }
-            TableFactor::Table { name, .. } | TableFactor::Function { name, .. } => remove_schema(name),
+            TableFactor::Table { name, args, alias, .. } => {
+                remove_schema(name);
+                if is_named(name, &[ALL_SETTINGS]) {
+                    (*name, *args) = (ObjectName::from(vec![Ident::new(PG_CATALOG), Ident::new("pg_settings")]), None);
+                    let name = Ident::new(ALL_SETTINGS);
+                    alias.get_or_insert(TableAlias { explicit: true, name, columns: Vec::new(), at: None });
+                }
+            }
+            TableFactor::Function { name, .. } => remove_schema(name),
             _ => {}
         }
         ControlFlow::Continue(())
@@ -118,6 +139,11 @@ impl VisitorMut for Forms {
             Expr::Identifier(name) => {
                 if let Some(called) = self.session_function(name) {
                     *expr = function(called, Vec::new());
+                }
+            }
+            Expr::CompoundFieldAccess { root, access_chain } if self.reads_names => {
+                if let Some(character) = character_of_name(root, access_chain) {
+                    *expr = character;
                 }
             }
             // Strings are always compared by their bytes.
@@ -135,6 +161,44 @@ impl VisitorMut for Forms {
             _ => {}
         }
         ControlFlow::Continue(())
+    }
+}
+
+/// `typname[0]` and its kin.
+fn character_of_name(root: &Expr, chain: &[AccessExpr]) -> Option<Expr> {
+    let (name, index) = match (root, chain) {
+        (Expr::Identifier(name), [AccessExpr::Subscript(Subscript::Index { index })]) => (vec![name.clone()], index),
+        (
+            Expr::Identifier(table),
+            [AccessExpr::Dot(Expr::Identifier(name)), AccessExpr::Subscript(Subscript::Index { index })],
+        ) => (vec![table.clone(), name.clone()], index),
+        (Expr::CompoundIdentifier(name), [AccessExpr::Subscript(Subscript::Index { index })]) => (name.clone(), index),
+        _ => return None,
+    };
+    let column = match name.as_slice() {
+        [.., last] if !NAMES.contains(&folded(last).as_str()) => return None,
+        [only] => Expr::Identifier(only.clone()),
+        _ => Expr::CompoundIdentifier(name.clone()),
+    };
+    let start = binary(Expr::Nested(Box::new(index.clone())), BinaryOperator::Plus, number(1));
+    Some(function("substr", vec![column, start, number(1)]))
+}
+
+/// The names that PostgreSQL gives the columns of a query; `None` if it has a `*`.
+#[doc(hidden)]
+#[must_use]
+pub fn output_names(query: &Query) -> Option<Vec<String>> {
+    let mut first = query.body.as_ref();
+    loop {
+        first = match first {
+            SetExpr::Query(inner) => inner.body.as_ref(),
+            SetExpr::SetOperation { left, .. } => left.as_ref(),
+            SetExpr::Select(select) => return select.projection.iter().map(names::of_item).collect(),
+            SetExpr::Values(values) => {
+                return Some((1..=values.rows.first()?.content.len()).map(|at| format!("column{at}")).collect());
+            }
+            _ => return None,
+        };
     }
 }
 

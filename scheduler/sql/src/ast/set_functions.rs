@@ -28,11 +28,11 @@ pub(crate) struct Column {
 }
 
 #[rustfmt::skip]
-pub(crate) const SET_FUNCTIONS: [&str; 17] = [
+pub(crate) const SET_FUNCTIONS: [&str; 19] = [
     "_pg_expandarray", "generate_subscripts", "json_array_elements", "json_array_elements_text", "json_each",
     "json_each_text", "json_object_keys", "jsonb_array_elements", "jsonb_array_elements_text", "jsonb_each",
     "jsonb_each_text", "jsonb_object_keys", "regexp_matches", "regexp_split_to_table", "string_to_table",
-    "pg_partition_ancestors", "jsonb_path_query",
+    "aclexplode", "pg_options_to_table", "pg_partition_ancestors", "jsonb_path_query",
 ];
 
 pub(crate) fn returns_rows(name: &str) -> bool {
@@ -62,6 +62,16 @@ pub(crate) fn columns(name: &str, arguments: &[Expr]) -> Result<Vec<Column>> {
         ("_pg_expandarray", 1) => vec![
             column(Some("x"), arguments[0].clone(), PLAIN),
             subscripts(Some("n"), "ancho_series(1, array_upper($1, 1))")?,
+        ],
+        ("pg_options_to_table", 1) => vec![
+            column(Some("option_name"), arguments[0].clone(), "split_part($1, '=', 1)"),
+            column(Some("option_value"), arguments[0].clone(), "regexp_replace($1, '^[^=]*=?', '')"),
+        ],
+        ("aclexplode", 1) => vec![
+            column(Some("grantor"), call("ancho_acl_grantors"), "CAST($1 AS oid)"),
+            column(Some("grantee"), call("ancho_acl_grantees"), "CAST($1 AS oid)"),
+            column(Some("privilege_type"), call("ancho_acl_privileges"), PLAIN),
+            column(Some("is_grantable"), call("ancho_acl_options"), PLAIN),
         ],
         // No table is a partition of another.
         ("pg_partition_ancestors", 1) => vec![subscripts(Some("relid"), "ancho_series(1, 0)")?],

@@ -163,6 +163,11 @@ impl Binder<'_> {
         let key = self.catalog.as_ref().and_then(|catalog| catalog.primary_key(self.session, name));
         let key = key.map(|key| key.into_iter().map(|part| Column::new(Some(name.clone()), part)).collect());
         rows.columns.iter_mut().for_each(|own| own.key.clone_from(&key));
+        if let Some(last) = rows.columns.last_mut().filter(|last| last.name == crate::ast::catalog_forms::TABLE_OID)
+            && name.schema() == Some("pg_catalog")
+        {
+            last.reach = Reach::Named;
+        }
         // A view, or a table in the session's time zone.
         if !matches!(rows.plan, LogicalPlan::TableScan(_)) {
             let types = SqlType::of_view(&rows.plan);

@@ -15,7 +15,7 @@ fn column(expr: &Expr) -> Option<String> {
     }
 }
 
-fn of_item(item: &SelectItem) -> Option<String> {
+pub(crate) fn of_item(item: &SelectItem) -> Option<String> {
     match item {
         SelectItem::UnnamedExpr(expr) => Some(of_expr(expr)),
         SelectItem::ExprWithAlias { alias, .. } => Some(folded(alias)),

@@ -8,7 +8,7 @@ const BLANK: Token = Token::Whitespace(Whitespace::Space);
 
 pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
     let first = tokens.iter().find(|t| !matches!(t.token, Token::Whitespace(_) | Token::SemiColon));
-    if !first.is_some_and(|first| is(&first.token, &["comment", "create"])) {
+    if !first.is_some_and(|first| is(&first.token, &["comment", "create", "drop"])) {
         return;
     }
     let mut words: Vec<&mut Token> = tokens
@@ -22,6 +22,13 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
     {
         note("UNLOGGED");
         **unlogged = BLANK;
+    }
+    if let [_, index, concurrently, _, ..] = words.as_mut_slice()
+        && is(index, &["index"])
+        && is(concurrently, &["concurrently"])
+    {
+        note("CONCURRENTLY");
+        **concurrently = BLANK;
     }
     // `CREATE VIEW` finds the word in its text.
     if let Some(at) = words.windows(2).take(5).position(|pair| is(pair[0], &["recursive"]) && is(pair[1], &["view"])) {

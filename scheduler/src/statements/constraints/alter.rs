@@ -112,7 +112,7 @@ impl Edit {
 }
 
 /// A change that leaves everything as it is, to be edited.
-pub(super) fn unchanged(state: &ClusterState, table: &Table) -> Result<ConstraintChange> {
+pub(crate) fn unchanged(state: &ClusterState, table: &Table) -> Result<ConstraintChange> {
     state.require(ClusterVersion::V2, "a DEFAULT, a CHECK or UNIQUE constraint or a named index")?;
     if table.dataset.is_some() && !table.is_materialized_view() {
         return Err(Error::unsupported(format!(
@@ -192,7 +192,7 @@ fn generation_after(table: &Table, change: &ColumnChange) -> Result<Generation> 
 }
 
 /// Names the index over these columns, which is created unless it exists.
-pub(super) fn add_index(
+pub(crate) fn add_index(
     state: &ClusterState,
     table: &Table,
     change: &mut ConstraintChange,
@@ -220,7 +220,7 @@ pub(super) fn add_index(
 }
 
 /// A unique index goes with its constraint. The index itself stays while it has another name.
-fn drop_index(table: &Table, change: &mut ConstraintChange, name: &str) {
+pub(crate) fn drop_index(table: &Table, change: &mut ConstraintChange, name: &str) {
     let constraints = &mut change.constraints;
     let Some(columns) = constraints.indexes.remove(name) else { return };
     if constraints.named.get(name).is_some_and(|found| found.check.is_none() && found.columns == columns) {
@@ -238,6 +238,7 @@ fn drop_index(table: &Table, change: &mut ConstraintChange, name: &str) {
 pub(crate) fn column_command(state: &ClusterState, table: &Table, column: ColumnChange) -> Result<Command> {
     let mut constraints = table.constraints()?;
     let before = constraints.clone();
+    constraints.follow_column(&column)?;
     match &column {
         ColumnChange::Drop { name } => {
             constraints.defaults.remove(name);

@@ -231,7 +231,7 @@ pub(crate) fn plain_columns(columns: &[IndexColumn]) -> Option<Vec<String>> {
 }
 
 /// The name, with the first number after it that makes it free.
-pub(super) fn free_name(wanted: &str, is_taken: impl Fn(&str) -> bool) -> String {
+pub(crate) fn free_name(wanted: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let (mut name, mut number) = (wanted.to_owned(), 0);
     while is_taken(&name) {
         number += 1;
@@ -241,7 +241,7 @@ pub(super) fn free_name(wanted: &str, is_taken: impl Fn(&str) -> bool) -> String
 }
 
 /// Checks the name of a constraint or an index.
-pub(super) fn check_name(name: &str) -> Result<()> {
+pub(crate) fn check_name(name: &str) -> Result<()> {
     if name.is_empty() || name.len() > MAX_NAME_BYTES {
         return Err(Error::invalid(format!("the name of a constraint or index needs 1 to {MAX_NAME_BYTES} bytes")));
     }

@@ -1,154 +1,334 @@
-//! `CREATE INDEX` and `DROP INDEX`.
-use ancho_common::{
-    dialect::folded,
-    error::{Error, Refinement, Result},
-    table_options::{INDEXES, TableOptions, check_table_option, index_list},
-};
-use ancho_control::state::{ClusterState, Command, Table, TableName, alter::adjusted};
-use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::{federation::check_stores_rows, object_name};
-use datafusion::logical_expr::sqlparser::ast::{self, ObjectName, Spanned};
+//! Statements about indexes, comments on them and on constraints, and clauses that only tune PostgreSQL.
+mod create;
+mod reading;
+pub(super) mod tuning;
 
-use super::constraints::{
-    alter::Edit,
-    declare::{Declared, Rule, plain_columns},
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, Refinement, Result},
+    ignored::note,
+    limits::too_large,
+    sql_text::{Text, significant},
+};
+use ancho_control::state::{
+    ClusterState, Command, ConstraintChange, MAX_COMMENT_BYTES, Table, TableName, details::IndexForm, lookup::existing,
+};
+use ancho_frontend::caller::Caller;
+use ancho_planner::catalog::{federation::check_stores_rows, names::Names, object_name};
+use ancho_sql::parse::statement::{after_keywords, takes};
+use datafusion::logical_expr::sqlparser::{
+    ast::{self, ObjectName},
+    parser::Parser,
+    tokenizer::Token,
+};
+use futures::FutureExt;
+
+use self::{
+    create::CreateIndex,
+    reading::{end, expected, name, object, words},
+    tuning::{Options, Tuning, index_options},
+};
+use super::{
+    catalog::relation,
+    constraints::{
+        alter::{drop_index, unchanged},
+        declare::check_name,
+    },
 };
 use crate::context::StatementContext;
 
-/// A statement about indexes.
+/// Bounds the depth of an index's expressions.
+const MAX_CREATE_BYTES: usize = 16 << 10;
+
 #[derive(Debug, Clone)]
 pub(crate) enum IndexStatement {
-    Create { table: ObjectName, name: Option<String>, columns: Vec<String>, unique: bool, if_not_exists: bool },
-    Drop { name: ObjectName, if_exists: bool },
+    Create(Box<CreateIndex>),
+    /// The same change of each index.
+    Change {
+        indexes: Vec<TableName>,
+        if_exists: bool,
+        change: IndexChange,
+    },
+    CommentOnConstraint {
+        table: TableName,
+        name: String,
+        text: Option<String>,
+    },
+    Tune {
+        table: TableName,
+        if_exists: bool,
+        changes: Vec<Tuning>,
+    },
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum IndexChange {
+    Drop,
+    Rename(String),
+    Options(Options),
+    Comment(Option<String>),
+    /// It concerns something that does not exist here, such as a tablespace.
+    Nothing,
 }
 
 impl IndexStatement {
-    pub(super) fn create(index: ast::CreateIndex) -> Result<Self> {
-        let supported =
-            "write CREATE [UNIQUE] INDEX [name] ON t (a, b): an index is over columns and finds exact values";
-        // Where a clause has no span, the table's name stands for it.
-        let table = index.table_name.span();
-        let refused = |what: &str, span| Err(Error::unsupported(format!("{what}; {supported}")).at(span).at(table));
-        let plain =
-            index.using.is_none() && index.include.is_empty() && index.predicate.is_none() && index.with.is_empty();
-        let options = index.index_options.is_empty() && index.alter_options.is_empty();
-        if !plain || !options || index.nulls_distinct == Some(false) || index.concurrently {
-            let clause = index.with.iter().chain(&index.predicate).map(Spanned::span);
-            let span = index.include.iter().map(|column| column.span).chain(clause).next();
-            return refused("this form of CREATE INDEX is not supported", span.unwrap_or(table));
-        }
-        let Some(columns) = plain_columns(&index.columns) else {
-            let key = index.columns.iter().find(|&key| plain_columns(std::slice::from_ref(key)).is_none());
-            return refused(
-                "an index is over columns, without an order",
-                key.map_or(table, |key| key.column.expr.span()),
-            );
-        };
-        let name = match index.name.as_ref().map(|name| name.0.as_slice()) {
-            None | Some([]) => None,
-            Some([only]) => only.as_ident().map(folded),
-            Some([.., last]) => {
-                return refused("an index is in the schema of its table, so its name has none", last.span());
-            }
-        };
-        Ok(Self::Create {
-            table: index.table_name,
-            name,
-            columns,
-            unique: index.unique,
-            if_not_exists: index.if_not_exists,
-        })
+    /// `None` for a statement of another kind. sqlparser reads `DROP INDEX`.
+    pub(super) fn parse(text: &Text, names: &Names<'_>) -> Result<Option<Self>> {
+        let start = Vec::from_iter(significant(text).take(3).map(|token| token.text.to_ascii_uppercase()));
+        let read: fn(&mut Parser<'_>, &Names<'_>) -> Result<Option<Self>> =
+            match Vec::from_iter(start.iter().map(String::as_str)).as_slice() {
+                ["CREATE", "INDEX", _] | ["CREATE", "UNIQUE", "INDEX"] => {
+                    if text.len() > MAX_CREATE_BYTES {
+                        return Err(too_large(format!("CREATE INDEX exceeds the limit of {MAX_CREATE_BYTES} bytes")));
+                    }
+                    |parser, names| Ok(Some(Self::Create(Box::new(CreateIndex::read(parser, names)?))))
+                }
+                ["ALTER", "INDEX", _] => |parser, names| Self::read_alter(parser, names).map(Some),
+                ["ALTER", "TABLE", _] | ["ALTER", "MATERIALIZED", "VIEW"] => Self::read_tuning,
+                ["COMMENT", "ON", "INDEX" | "CONSTRAINT"] => {
+                    |parser, names| Self::read_comment(parser, names).map(Some)
+                }
+                _ => return Ok(None),
+            };
+        after_keywords(text, |parser| read(parser, names))
     }
 
-    pub(super) fn drop(names: Vec<ObjectName>, if_exists: bool) -> Result<Self> {
-        let Ok([name]) = <[ObjectName; 1]>::try_from(names) else {
-            return Err(Error::unsupported("DROP INDEX takes one index at a time"));
+    /// A `CREATE INDEX` that sqlparser has read.
+    pub(super) fn create(index: &ast::CreateIndex) -> Result<Self> {
+        let parsed = Self::parse(&Text::new(index.to_string()), &Names::Public);
+        let parsed = parsed.map_err(|error| error.at_position(None))?;
+        parsed.ok_or_else(|| Error::unsupported("this form of CREATE INDEX is not supported"))
+    }
+
+    pub(super) fn drop(names: &[ObjectName], if_exists: bool) -> Result<Self> {
+        let indexes = names.iter().map(object_name).collect::<Result<_>>()?;
+        Ok(Self::Change { indexes, if_exists, change: IndexChange::Drop })
+    }
+
+    fn read_alter(parser: &mut Parser<'_>, names: &Names<'_>) -> Result<Self> {
+        words(parser, "INDEX")?;
+        let if_exists = takes(parser, "IF EXISTS");
+        let indexes = vec![index(parser, names)?];
+        let change = if takes(parser, "RENAME TO") {
+            IndexChange::Rename(name(parser)?)
+        } else if takes(parser, "SET TABLESPACE") {
+            note("TABLESPACE");
+            name(parser).map(|_| IndexChange::Nothing)?
+        } else {
+            match Options::read(parser)? {
+                Some(Options::Set(parameters)) => IndexChange::Options(Options::Set(index_options(parameters)?)),
+                Some(reset) => IndexChange::Options(reset),
+                None => {
+                    let text = "ALTER INDEX supports only RENAME TO, SET (…), RESET (…) and SET TABLESPACE";
+                    return Err(Error::unsupported(text).at(parser.peek_token().span));
+                }
+            }
         };
-        Ok(Self::Drop { name, if_exists })
+        end(parser).map(|()| Self::Change { indexes, if_exists, change })
+    }
+
+    fn read_tuning(parser: &mut Parser<'_>, names: &Names<'_>) -> Result<Option<Self>> {
+        takes(parser, "TABLE");
+        let if_exists = takes(parser, "IF EXISTS");
+        takes(parser, "ONLY");
+        let Ok(table) = object(parser) else { return Ok(None) };
+        let Some(changes) = Tuning::read_all(parser)? else { return Ok(None) };
+        Ok(Some(Self::Tune { table: relation(&table, names)?, if_exists, changes }))
+    }
+
+    fn read_comment(parser: &mut Parser<'_>, names: &Names<'_>) -> Result<Self> {
+        if takes(parser, "ON INDEX") {
+            let indexes = vec![index(parser, names)?];
+            return Ok(Self::Change { indexes, if_exists: false, change: IndexChange::Comment(comment(parser)?) });
+        }
+        words(parser, "ON CONSTRAINT")?;
+        let name = name(parser)?;
+        words(parser, "ON")?;
+        let table = relation(&object(parser)?, names)?;
+        Ok(Self::CommentOnConstraint { table, name, text: comment(parser)? })
     }
 
     /// The tables that it changes.
-    pub(crate) fn targets(&self, state: &ClusterState) -> Result<Vec<TableName>> {
-        Ok(match self {
-            Self::Create { table, .. } => vec![object_name(table)?],
-            Self::Drop { name, .. } => {
-                let name = object_name(name)?;
-                state.table_of_index(&name.schema, &name.table).map(|table| table.name.clone()).into_iter().collect()
+    pub(crate) fn targets(&self, state: &ClusterState) -> Vec<TableName> {
+        match self {
+            Self::Create(create) => vec![create.table.clone()],
+            Self::Change { indexes, .. } => {
+                indexes.iter().filter_map(|index| Some(table_of(state, index)?.name.clone())).collect()
             }
-        })
+            Self::CommentOnConstraint { table, .. } | Self::Tune { table, .. } => vec![table.clone()],
+        }
     }
 
     /// Whether its errors may reveal stored values.
     pub(crate) fn reads_rows(&self) -> bool {
-        matches!(self, Self::Create { unique: true, .. })
+        matches!(self, Self::Create(create) if create.is_unique)
     }
 
     pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
-        let state = engine.state().await?;
-        let target = self.targets(&state)?.pop();
-        let table = match (target.and_then(|name| state.table(&name)), self) {
-            (Some(table), _) => table,
-            (None, Self::Drop { if_exists: true, .. }) => return Ok(0),
-            (None, Self::Drop { name, .. }) => {
-                let error = Error::not_found(format!("index {} does not exist", object_name(name)?));
-                return Err(error.in_postgresql(Refinement::UnknownObject));
-            }
-            (None, Self::Create { table, .. }) => {
-                return Err(Error::not_found(format!("table {} does not exist", object_name(table)?)));
-            }
-        };
-        check_stores_rows(table)?;
-        let id = table.id;
-        if let Self::Create { name, columns, unique: true, if_not_exists, .. } = self {
-            if !if_not_exists
-                || name.as_ref().is_none_or(|name| state.table_of_index(&table.name.schema, name).is_none())
-            {
-                let constraint = Declared { name: name.clone(), rule: Rule::Unique(columns.clone()) };
-                Box::pin(engine.add_constraint(id, &constraint, true)).await?;
-            }
-            return engine.writer().nothing(table, caller).await;
-        }
-        engine
-            .write_attempts(|state, attempt| async move {
-                let table = state.tables.get(&id).ok_or_else(|| Error::not_found("the table was dropped"))?;
-                let edit = match self {
-                    Self::Drop { name, .. } => Edit::DropIndex(object_name(name)?.table),
-                    Self::Create { name: Some(name), columns, if_not_exists, .. } => {
-                        Edit::AddIndex { name: name.clone(), columns: columns.clone(), if_not_exists: *if_not_exists }
-                    }
-                    Self::Create { columns, .. } if engine.transaction().is_some() || table.is_materialized_view() => {
-                        Edit::named_index(&state, table, columns)
-                    }
-                    Self::Create { columns, .. } => {
-                        let Some(command) = add_index(table, columns)? else { return Ok(0) };
-                        return Ok(engine.define(command, caller).await?);
-                    }
-                };
-                match Box::pin(edit.command(attempt.session(), &state, table)).await? {
-                    Some(command) => Ok(engine.define(command, caller).await?),
-                    None => Ok(0),
+        match self {
+            Self::Create(create) => create.run(engine, caller).boxed().await,
+            Self::Change { indexes, if_exists, change } => {
+                if let [index] = indexes.as_slice() {
+                    return change.run(engine, index, *if_exists, caller).boxed().await;
                 }
-            })
-            .await
+                let all = |engine: StatementContext| {
+                    let all = async move {
+                        for index in indexes {
+                            change.run(&engine, index, *if_exists, &caller.unnamed()).await?;
+                        }
+                        Ok::<u64, Error>(0)
+                    };
+                    all.boxed()
+                };
+                engine.atomically(caller, all).await
+            }
+            Self::CommentOnConstraint { table, name, text } => {
+                let set = |state: &ClusterState, table: &Table, change: &mut ConstraintChange| {
+                    comment_on_constraint(state, table, change, name, text.as_ref())
+                };
+                edit(engine, table, caller, &set).await
+            }
+            Self::Tune { table, if_exists, changes } => {
+                if *if_exists && !engine.state().await?.has_relation(table) {
+                    return Ok(0);
+                }
+                let tune = |_: &ClusterState, table: &Table, change: &mut ConstraintChange| {
+                    changes.iter().try_for_each(|tuning| tuning.check(table))?;
+                    change.constraints.edit_details(|details| changes.iter().for_each(|tuning| tuning.apply(details)))
+                };
+                edit(engine, table, caller, &tune).await
+            }
+        }
     }
 }
 
-fn add_index(table: &Table, columns: &[String]) -> Result<Option<Command>> {
-    if table.dataset.is_some() {
-        return Err(Error::unsupported(format!(
-            "the indexes of table {} are those of its spec; apply that",
-            table.name
-        )));
+impl IndexChange {
+    async fn run(&self, engine: &StatementContext, index: &TableName, if_exists: bool, caller: &Caller) -> Result<u64> {
+        let state = engine.state().await?;
+        let missing = || {
+            let error = Error::not_found(format!("index {index} does not exist"));
+            if matches!(self, Self::Drop) { error.in_postgresql(Refinement::UnknownObject) } else { error }
+        };
+        let Some(table) = table_of(&state, index) else {
+            if engine.dialect().is_postgresql() && state.has_relation(index) {
+                return Err(Error::invalid(format!("{index} is not an index")).refined(Refinement::WrongObjectType));
+            }
+            return if if_exists { Ok(0) } else { Err(missing()) };
+        };
+        let apply = |state: &ClusterState, table: &Table, change: &mut ConstraintChange| {
+            if table.has_index(&index.table) { self.apply(state, table, change, &index.table) } else { Err(missing()) }
+        };
+        edit(engine, &table.name, caller, &apply).await
     }
-    let mut indexes = TableOptions::parse(&table.params).indexes;
-    if indexes.iter().any(|known| known == columns) {
-        let text = format!("table {} has an index over ({}) already", table.name, columns.join(", "));
-        return Err(Error::already_exists(text));
+
+    fn apply(&self, state: &ClusterState, table: &Table, change: &mut ConstraintChange, name: &str) -> Result<()> {
+        let form: Option<IndexForm> = change.constraints.index_forms()?.remove(name);
+        match (self, form) {
+            (Self::Drop, Some(_)) => {
+                drop_index(table, change, name);
+                change.constraints.rename_part(name, None)
+            }
+            (Self::Drop, None) => {
+                let text = format!("index {name} belongs to a constraint of table {}; drop that", table.name);
+                Err(Error::invalid(text).refined(Refinement::HasDependents))
+            }
+            (Self::Rename(to), _) => rename(state, table, change, name, to),
+            (Self::Options(options), Some(mut form)) => {
+                options.apply(&mut form.options);
+                change.constraints.edit_details(|details| {
+                    details.indexes.insert(name.to_owned(), form);
+                })
+            }
+            (Self::Comment(text), _) => change.constraints.edit_details(|details| {
+                details.index_comments.remove(name);
+                details.index_comments.extend(text.clone().map(|text| (name.to_owned(), text)));
+            }),
+            (Self::Options(_), None) | (Self::Nothing, _) => Ok(()),
+        }
     }
-    indexes.push(columns.to_vec());
-    let mut params = table.params.clone();
-    let list = index_list(&indexes);
-    check_table_option(INDEXES, &list).map_err(Error::invalid)?;
-    params.insert(INDEXES.to_owned(), list);
-    adjusted(table, params, None)
+}
+
+fn table_of<'a>(state: &'a ClusterState, index: &TableName) -> Option<&'a Arc<Table>> {
+    state.table_of_any_index(&index.schema, &index.table)
+}
+
+fn index(parser: &mut Parser<'_>, names: &Names<'_>) -> Result<TableName> {
+    let mut index = object(parser)?;
+    names.index(&mut index)?;
+    object_name(&index)
+}
+
+/// `IS 'text'` or `IS NULL`, and the end of the statement.
+fn comment(parser: &mut Parser<'_>) -> Result<Option<String>> {
+    words(parser, "IS")?;
+    let text = match parser.peek_token().token {
+        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => text,
+        Token::DollarQuotedString(quoted) => quoted.value,
+        Token::Word(word) if word.value.eq_ignore_ascii_case("null") => String::new(),
+        _ => return expected(parser, "a string or NULL"),
+    };
+    parser.advance_token();
+    if text.len() > MAX_COMMENT_BYTES {
+        return Err(too_large(format!("a comment exceeds the limit of {MAX_COMMENT_BYTES} bytes")));
+    }
+    end(parser).map(|()| Some(text).filter(|text| !text.is_empty()))
+}
+
+fn comment_on_constraint(
+    state: &ClusterState,
+    table: &Table,
+    change: &mut ConstraintChange,
+    name: &str,
+    text: Option<&String>,
+) -> Result<()> {
+    let exists = change.constraints.named.contains_key(name)
+        || (!table.primary_key.is_empty() && table.key_name() == name)
+        || state.foreign_keys(table.id).any(|(other, ..)| other == name);
+    if !exists {
+        let error = Error::not_found(format!("constraint {name} of table {} does not exist", table.name));
+        return Err(error.in_postgresql(Refinement::UnknownObject));
+    }
+    change.constraints.edit_details(|details| {
+        details.constraint_comments.remove(name);
+        details.constraint_comments.extend(text.map(|text| (name.to_owned(), text.clone())));
+    })
+}
+
+/// A constraint has the name of its index.
+fn rename(state: &ClusterState, table: &Table, change: &mut ConstraintChange, name: &str, to: &str) -> Result<()> {
+    check_name(to)?;
+    if !table.primary_key.is_empty() && table.key_name() == name {
+        return Err(Error::unsupported("ALTER INDEX cannot rename a primary key; use ALTER TABLE … RENAME CONSTRAINT"));
+    }
+    let (full, all) = (TableName { schema: table.name.schema.clone(), table: to.to_owned() }, &mut change.constraints);
+    let is_unique = all.unique().any(|(own, _)| own == name);
+    if table_of(state, &full).is_some() || state.has_relation(&full) || (is_unique && all.named.contains_key(to)) {
+        return Err(Error::already_exists(format!("the name {to} is taken in schema {}", full.schema)));
+    }
+    if let Some(columns) = all.indexes.remove(name) {
+        all.indexes.insert(to.to_owned(), columns);
+    }
+    if is_unique && let Some(constraint) = all.named.remove(name) {
+        all.named.insert(to.to_owned(), constraint);
+    }
+    all.rename_part(name, Some(to))
+}
+
+type Editor<'a> = &'a (dyn Fn(&ClusterState, &Table, &mut ConstraintChange) -> Result<()> + Sync);
+
+/// Changes a table's constraints in one step, again if the table is altered meanwhile.
+async fn edit(engine: &StatementContext, table: &TableName, caller: &Caller, editor: Editor<'_>) -> Result<u64> {
+    let edited = engine.write_attempts(|state, _| async move {
+        let table = existing(&state, table)?;
+        check_stores_rows(&table)?;
+        let mut change = unchanged(&state, &table)?;
+        let before = change.constraints.clone();
+        editor(&state, &table, &mut change)?;
+        if change.constraints == before {
+            return Ok(0);
+        }
+        Ok(engine.define(Command::AlterConstraints(Box::new(change)), caller).await?)
+    });
+    Box::pin(edited).await
 }

@@ -174,7 +174,7 @@ fn definition(state: &ClusterState, past: &Past, name: TableName, is_admin: bool
         (Some(table), _) if changes_since(table, past.version).is_empty() => {
             let (mut params, mut constraints) = (table.params.clone(), table.constraints()?);
             // The names of indexes are unique in a schema.
-            constraints.indexes.clear();
+            constraints.forget_indexes(|_| true)?;
             constraints.store(&mut params)?;
             (table.primary_key.clone(), params)
         }

@@ -25,7 +25,7 @@ use datafusion::{
 };
 
 use super::{
-    layouts,
+    access_lists, indexes, layouts,
     lookups::{self, Class, relation},
     model::{Catalog, Kind, Relation, quote_ident},
     pg_tables::UTF8,
@@ -86,7 +86,7 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         "pg_get_constraintdef" => scalar(1..=2, Text, constraint_definition),
         "pg_get_indexdef" => scalar(1..=3, Text, index_definition),
         "pg_get_viewdef" => {
-            scalar(1..=2, Text, |c, a| Ok(relation(c, &a[0])?.and_then(Relation::view_definition).into()))
+            scalar(1..=2, Text, |c, a| Ok(relation(c, &a[0])?.and_then(|view| c.view_definition(view)).into()))
         }
         "pg_get_serial_sequence" => scalar(2..=2, Text, serial_sequence),
         "pg_get_userbyid" => scalar(1..=1, Text, user_name),
@@ -114,7 +114,12 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         "pg_relation_is_publishable" | "row_security_active" | "pg_is_other_temp_schema" => {
             scalar(1..=1, Bool, |_, _| Ok(false.into()))
         }
-        "pg_is_in_recovery" => scalar(0..=0, Bool, |_, _| Ok(false.into())),
+        "acldefault" => array(2..=2, Text, access_lists::default),
+        "ancho_acl_grantors" => array(1..=1, Oid, |c, a| access_lists::exploded(c, &a[0], 0)),
+        "ancho_acl_grantees" => array(1..=1, Oid, |c, a| access_lists::exploded(c, &a[0], 1)),
+        "ancho_acl_privileges" => array(1..=1, Text, |c, a| access_lists::exploded(c, &a[0], 2)),
+        "ancho_acl_options" => array(1..=1, Bool, |c, a| access_lists::exploded(c, &a[0], 3)),
+        "pg_is_in_recovery" | "pg_is_wal_replay_paused" => scalar(0..=0, Bool, |_, _| Ok(false.into())),
         "pg_table_is_visible" => scalar(1..=1, Bool, |c, a| Ok(relation(c, &a[0])?.map(|r| c.is_in_path(r)).into())),
         // All of these are in `pg_catalog`.
         "pg_type_is_visible"
@@ -181,7 +186,7 @@ fn index_definition(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
     let index = relation(catalog, &arguments[0])?.filter(|index| matches!(index.kind, Kind::Index { .. }));
     let text = index.and_then(|index| match arguments.get(1).and_then(Value::int) {
         None | Some(0) => catalog.index_definition(index, arguments.get(2).is_some_and(Value::is_true)),
-        Some(position) => Some(index.column_at(position).map(|column| quote_ident(&column.name)).unwrap_or_default()),
+        Some(position) => Some(indexes::element(index, position).unwrap_or_default()),
     });
     Ok(text.into())
 }
@@ -201,7 +206,8 @@ fn description(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
     let oid_in =
         |table: &str| arguments[0].oid().filter(|_| arguments.get(1).is_none_or(|named| named.text() == Some(table)));
     let of_relation = oid_in("pg_class").and_then(|oid| catalog.relations.get(&oid)?.comment.as_deref());
-    Ok(of_relation.or_else(|| catalog.state.schema_comment(catalog.schema_name(oid_in("pg_namespace")?)?)).into())
+    let of_constraint = || catalog.constraint_comment(oid_in("pg_constraint")?);
+    Ok(of_relation.or_else(of_constraint).or_else(|| catalog.schema_comment(oid_in("pg_namespace")?)).into())
 }
 
 fn bytes(relation: &Relation) -> u64 {

@@ -2,6 +2,7 @@
 use std::sync::{Arc, LazyLock};
 
 use ancho_common::postgres::{Base, PgType};
+use ancho_sql::ast::catalog_forms::TABLE_OID;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
 /// For each table: schema, name, OID, `relkind`, and its columns as `name:type`, with `!` if they are never NULL.
@@ -16,6 +17,22 @@ pub(super) struct Layout {
     pub columns: SchemaRef,
     /// For each column, whether it is zero, false or empty rather than NULL where a row does not state it.
     pub required: Vec<bool>,
+}
+
+impl Layout {
+    /// The same with `tableoid` as its last column. A view has none.
+    pub fn with_table_oid(&'static self) -> &'static Self {
+        static ALL: LazyLock<Vec<Layout>> = LazyLock::new(|| {
+            let tables = all().iter().filter(|layout| !layout.is_view).map(|layout| {
+                let mut fields = layout.columns.fields().to_vec();
+                fields.push(Arc::new(field(TABLE_OID, Base::Oid.into())));
+                let required = layout.required.iter().copied().chain([true]).collect();
+                Layout { columns: Arc::new(Schema::new(fields)), required, ..*layout }
+            });
+            tables.collect()
+        });
+        ALL.iter().find(|layout| layout.oid == self.oid).unwrap_or(self)
+    }
 }
 
 pub(super) fn all() -> &'static [Layout] {

@@ -1,8 +1,11 @@
 //! PostgreSQL's catalog: `pg_catalog`, its `information_schema`, and the functions over them.
 //!
 //! Only a statement that names one of them is planned in a session that has them.
+mod access_lists;
 mod dead_branches;
+mod dependencies;
 mod functions;
+mod indexes;
 mod layouts;
 mod lookups;
 mod model;
@@ -15,6 +18,7 @@ mod relations;
 pub(super) mod routines;
 mod standard_views;
 mod value;
+mod view_text;
 
 use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 
@@ -102,6 +106,7 @@ pub(super) fn plan(
     let mut uses = Uses {
         dialect: SqlDialect::of(session.config()),
         tables: false,
+        table_oid: false,
         functions: BTreeSet::new(),
         stored_depth: 0,
         stored_call: None,
@@ -176,6 +181,7 @@ fn extended(session: &SessionState, catalog: &Arc<Catalog>, uses: &Uses) -> Resu
         information_schema: session.schema_for_ref(TableReference::partial(INFORMATION_SCHEMA, "tables"))?,
         catalog: Arc::clone(catalog),
         wins: uses.dialect.is_postgresql(),
+        has_table_oid: uses.table_oid,
     };
     let (mut extended, catalogs) = (Box::new(session.clone()), MemoryCatalogProviderList::new());
     catalogs.register_catalog(CATALOG.into(), Arc::new(overlay));
@@ -196,6 +202,8 @@ fn extended(session: &SessionState, catalog: &Arc<Catalog>, uses: &Uses) -> Resu
 struct Uses {
     dialect: SqlDialect,
     tables: bool,
+    /// Only then do the tables have the hidden column `tableoid`.
+    table_oid: bool,
     functions: BTreeSet<String>,
     /// How many stored expressions, such as defaults, are around the visited one.
     stored_depth: usize,
@@ -206,6 +214,9 @@ impl Uses {
     fn call(&mut self, name: &ObjectName) {
         let [ObjectNamePart::Identifier(name)] = name.0.as_slice() else { return };
         let name = folded(name);
+        if name == "aclexplode" {
+            self.functions.extend(access_lists::EXPLODED.map(str::to_owned));
+        }
         let is_known = name == KEYWORDS || functions::definition(&name).is_some();
         if is_known && (name != "version" || (self.dialect.is_postgresql() && self.stored_depth == 0)) {
             if self.stored_depth > 0 {
@@ -246,6 +257,13 @@ impl VisitorMut for Uses {
 
     fn pre_visit_expr(&mut self, expr: &mut SqlExpr) -> ControlFlow<()> {
         self.stored_depth += usize::from(is_stored(expr));
+        self.table_oid |= match &*expr {
+            SqlExpr::Identifier(name) => folded(name) == catalog_forms::TABLE_OID,
+            SqlExpr::CompoundIdentifier(parts) => {
+                parts.last().is_some_and(|name| folded(name) == catalog_forms::TABLE_OID)
+            }
+            _ => false,
+        };
         ControlFlow::Continue(())
     }
 

@@ -10,7 +10,10 @@ use ancho_common::{
     postgres::{Base, PgType},
 };
 use ancho_control::state::{
-    Access, ClusterState, ForeignKey, IdentityKind, Sequence, TableName, functions::Function, is_internal_schema,
+    Access, ClusterState, ForeignKey, IdentityKind, Sequence, TableName,
+    details::{Details, IndexForm},
+    functions::Function,
+    is_internal_schema,
 };
 pub(super) use ancho_semantics::functions::quoting::quote_ident;
 use arrow::datatypes::Field;
@@ -42,6 +45,8 @@ pub(super) struct Catalog {
     pub by_name: BTreeMap<TableName, u32>,
     pub constraints: BTreeMap<u32, Constraint>,
     pub functions: BTreeMap<u32, Arc<Function>>,
+    /// By the OID of the table.
+    pub details: BTreeMap<u32, Details>,
     taken: HashSet<u32>,
 }
 
@@ -60,7 +65,7 @@ pub(super) struct Relation {
 pub(super) enum Kind {
     Table { rows: u64, bytes: u64 },
     View(Option<String>),
-    Index { table: u32, keys: Vec<usize>, is_unique: bool, is_primary: bool },
+    Index { table: u32, keys: Vec<usize>, is_unique: bool, is_primary: bool, form: Box<IndexForm> },
     Sequence { table: u32, column: usize, pg_type: PgType, options: Sequence },
 }
 
@@ -114,6 +119,7 @@ impl Catalog {
             by_name: BTreeMap::new(),
             constraints: BTreeMap::new(),
             functions: BTreeMap::new(),
+            details: BTreeMap::new(),
             taken: HashSet::new(),
         };
         for name in state.schema_names().filter(|name| scope.sees(name) && !is_internal_schema(name)) {
@@ -176,7 +182,10 @@ impl Catalog {
     pub fn search_path(&self, with_implicit: bool) -> Vec<&str> {
         let catalog = self.scope.path().all(|schema| schema != PG_CATALOG).then_some(PG_CATALOG);
         let implicit = self.scope.temporary.as_deref().into_iter().chain(catalog).filter(|_| with_implicit);
-        implicit.chain(self.scope.path()).filter(|schema| self.schemas.contains_key(*schema)).collect()
+        implicit
+            .chain(self.scope.path().filter(|_| !self.scope.has_empty_path()))
+            .filter(|schema| self.schemas.contains_key(*schema))
+            .collect()
     }
 
     pub fn find(&self, schema: &str, name: &str) -> Option<u32> {
@@ -184,11 +193,12 @@ impl Catalog {
     }
 
     pub fn find_unqualified(&self, name: &str) -> Option<u32> {
-        self.search_path(true).into_iter().find_map(|schema| self.find(schema, name))
+        self.search_path(true).into_iter().chain(self.scope.path()).find_map(|schema| self.find(schema, name))
     }
 
     pub fn is_in_path(&self, relation: &Relation) -> bool {
-        self.find_unqualified(&relation.name.table) == self.by_name.get(&relation.name).copied()
+        let first = self.search_path(true).into_iter().find_map(|schema| self.find(schema, &relation.name.table));
+        first == self.by_name.get(&relation.name).copied()
     }
 
     /// The name of a relation, with its schema only if it needs one.
@@ -196,16 +206,14 @@ impl Catalog {
         if self.is_in_path(relation) { quote_ident(&relation.name.table) } else { relation.full_name() }
     }
 
-    pub fn index_definition(&self, index: &Relation, is_pretty: bool) -> Option<String> {
-        let Kind::Index { table, is_unique, .. } = &index.kind else { return None };
-        let table = self.relations.get(table)?;
-        Some(format!(
-            "CREATE {}INDEX {} ON {} USING btree ({})",
-            if *is_unique { "UNIQUE " } else { "" },
-            quote_ident(&index.name.table),
-            if is_pretty { self.short_name(table) } else { table.full_name() },
-            listed(index.columns.iter().map(|column| &column.name))
-        ))
+    /// `pg_dump` takes `public` without its usual comment for one whose comment was removed.
+    pub fn schema_comment(&self, oid: u32) -> Option<&str> {
+        self.state.schema_comment(self.schema_name(oid)?).or((oid == PUBLIC_OID).then_some("standard public schema"))
+    }
+
+    pub fn constraint_comment(&self, oid: u32) -> Option<&str> {
+        let constraint = self.constraints.get(&oid)?;
+        self.details.get(&constraint.table)?.constraint_comments.get(&constraint.name).map(String::as_str)
     }
 
     pub fn constraint_definition(&self, constraint: &Constraint, is_pretty: bool) -> String {
@@ -218,7 +226,7 @@ impl Catalog {
             Rule::Check(sql) => format!("CHECK (({sql})){validity}"),
             Rule::ForeignKey { parent, key } => {
                 let (parent, referenced) = (self.short_name(&self.relations[parent]), listed(key.referenced.iter()));
-                format!("FOREIGN KEY ({columns}) REFERENCES {parent}({referenced}){} NOT ENFORCED", key.options)
+                format!("FOREIGN KEY ({columns}) REFERENCES {parent}({referenced}){}", clauses(key))
             }
         }
     }
@@ -242,9 +250,9 @@ impl Relation {
         self.columns.get(usize::try_from(position).ok()?.checked_sub(1)?)
     }
 
-    pub fn view_definition(&self) -> Option<String> {
-        let sql = if let Kind::View(sql) = &self.kind { sql } else { &self.materializes };
-        sql.as_ref().map(|sql| format!(" {sql};"))
+    /// That of a view or materialized view, as written.
+    pub fn query(&self) -> Option<&String> {
+        if let Kind::View(sql) = &self.kind { sql.as_ref() } else { self.materializes.as_ref() }
     }
 }
 
@@ -287,6 +295,31 @@ pub(super) fn view_oid(name: &TableName) -> u32 {
 pub(super) fn action(key: &ForeignKey, event: &str) -> (&'static str, char) {
     let mut actions = [("RESTRICT", 'r'), ("CASCADE", 'c'), ("SET NULL", 'n'), ("SET DEFAULT", 'd')].into_iter();
     actions.find(|(action, _)| key.options.contains(&format!("ON {event} {action}"))).unwrap_or(("NO ACTION", 'a'))
+}
+
+/// Whether a foreign key is declared as deferrable, and whether as deferred.
+pub(super) fn deferral(key: &ForeignKey) -> (bool, bool) {
+    let is_deferred = key.options.contains("INITIALLY DEFERRED");
+    (is_deferred || (key.options.contains("DEFERRABLE") && !key.options.contains("NOT DEFERRABLE")), is_deferred)
+}
+
+/// The clauses of a foreign key that differ from the defaults, in PostgreSQL's order.
+fn clauses(key: &ForeignKey) -> String {
+    let on =
+        |event: &str| Some(action(key, event)).filter(|own| own.1 != 'a').map(|own| format!(" ON {event} {}", own.0));
+    let written = |clause: &str| key.options.contains(clause).then(|| clause.to_owned());
+    let deferrable = deferral(key).0.then(|| " DEFERRABLE".to_owned());
+    [
+        written(" MATCH FULL"),
+        on("UPDATE"),
+        on("DELETE"),
+        deferrable,
+        written(" INITIALLY DEFERRED"),
+        written(" NOT VALID"),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 pub(super) fn collation(pg_type: PgType) -> u32 {

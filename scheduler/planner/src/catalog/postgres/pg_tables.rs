@@ -5,36 +5,44 @@ use ancho_common::{
     identity::Role,
     postgres::{Base, PgType},
 };
-use ancho_control::state::IdentityKind;
+use ancho_control::state::{
+    IdentityKind,
+    details::{METHODS, ReplicaIdentity},
+};
 
 use super::{
+    dependencies::{self, PG_CLASS, PG_CONSTRAINT, PG_NAMESPACE},
+    indexes,
     lookups::{function_oid, type_functions},
-    model::{Catalog, DATABASE_OID, DATABASE_OWNER, Kind, PG_CATALOG_OID, Rule, action, collation, hashed_oid},
+    model::{
+        Catalog, DATABASE_OID, DATABASE_OWNER, Kind, PG_CATALOG_OID, Rule, action, collation, deferral, hashed_oid,
+    },
     privileges,
     provider::{Rows, row},
     routines,
 };
 use crate::catalog::CATALOG;
 
-const PG_CLASS: u32 = 1259;
-const PG_NAMESPACE: u32 = 2615;
 const HEAP: u32 = 2;
-const BTREE: u32 = 403;
 const TABLESPACE: u32 = 1663;
 pub(super) const UTF8: i64 = 6;
-const PAGE_BYTES: u64 = 8192;
+/// The OID, name and provider of each collation. All compare bytes.
+pub(super) const COLLATIONS: [(u32, &str, char); 4] =
+    [(100, "default", 'd'), (950, "C", 'c'), (951, "POSIX", 'c'), (962, "ucs_basic", 'c')];
 
 pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
     match table {
         "pg_am" => {
             row!(rows, oid: HEAP, amname: "heap", amtype: 't');
-            row!(rows, oid: BTREE, amname: "btree", amtype: 'i');
+            for (name, oid) in METHODS {
+                row!(rows, oid: oid, amname: name, amtype: 'i');
+            }
         }
         "pg_attrdef" => defaults(catalog, rows),
         "pg_attribute" => attributes(catalog, rows),
         "pg_class" => classes(catalog, rows),
         "pg_collation" => {
-            for (oid, name, provider) in [(100_u32, "default", 'd'), (950, "C", 'c'), (951, "POSIX", 'c')] {
+            for (oid, name, provider) in COLLATIONS {
                 row!(rows, oid: oid, collname: name, collnamespace: PG_CATALOG_OID, collowner: DATABASE_OWNER,
                     collprovider: provider, collisdeterministic: true, collencoding: -1_i32);
             }
@@ -43,6 +51,13 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
         "pg_database" => row!(rows, oid: DATABASE_OID, datname: CATALOG, datdba: catalog.default_owner, encoding: UTF8,
             datlocprovider: 'c', datallowconn: true, datconnlimit: -1_i32, dattablespace: TABLESPACE, datcollate: "C",
             datctype: "C.UTF-8"),
+        "pg_depend" => {
+            dependencies::fill(catalog, rows);
+            relations_of_one_kind(table, catalog, rows);
+        }
+        "pg_index" => indexes::fill(catalog, rows),
+        "pg_opclass" => indexes::classes(catalog, rows),
+        "pg_rewrite" => dependencies::rules(catalog, rows),
         "pg_description" => descriptions(catalog, rows),
         "pg_language" => row!(rows, oid: routines::SQL, lanname: "sql", lanowner: DATABASE_OWNER, lanpltrusted: true),
         "pg_namespace" => {
@@ -86,20 +101,36 @@ fn classes(catalog: &Catalog, rows: &mut Rows) {
         }
     }
     for (oid, relation) in &catalog.relations {
-        let (kind, method, tuples, bytes) = match relation.kind {
-            Kind::Table { rows, bytes } if relation.materializes.is_some() => ('m', HEAP, rows, bytes),
-            Kind::Table { rows, bytes } => ('r', HEAP, rows, bytes),
-            Kind::View(_) => ('v', 0, 0, 0),
-            Kind::Index { .. } => ('i', BTREE, 0, 0),
-            Kind::Sequence { .. } => ('S', 0, 1, 0),
+        let (kind, method, tuples) = match &relation.kind {
+            Kind::Table { rows, .. } if relation.materializes.is_some() => ('m', HEAP, *rows),
+            Kind::Table { rows, .. } => ('r', HEAP, *rows),
+            Kind::View(_) => ('v', 0, 0),
+            Kind::Index { form, .. } => ('i', indexes::method_oid(&form.method), 0),
+            Kind::Sequence { .. } => ('S', 0, 1),
         };
+        let details = catalog.details.get(oid);
+        let (options, table) = match &relation.kind {
+            Kind::Index { form, table, .. } => (Some(&form.options), catalog.details.get(table)),
+            _ => (details.map(|details| &details.options), details),
+        };
+        let persistence = match table.is_some_and(|details| details.is_unlogged) {
+            _ if relation.name.is_temporary() => 't',
+            true => 'u',
+            false => 'p',
+        };
+        let identity = match details.and_then(|details| details.replica_identity.as_ref()) {
+            Some(ReplicaIdentity::Full) => 'f',
+            Some(ReplicaIdentity::Index(_)) => 'i',
+            None if method == HEAP => 'd',
+            None | Some(ReplicaIdentity::Nothing) => 'n',
+        };
+        // `relpages` stays 0: there are no pages, and clients that see some scan by ranges of `ctid`.
         row!(rows, oid: *oid, relname: &relation.name.table, relnamespace: catalog.namespace(relation),
-            relowner: relation.owner, relam: method, relpages: bytes.div_ceil(PAGE_BYTES), reltuples: tuples,
-            relhasindex: indexed.contains(oid), relpersistence: if relation.name.is_temporary() { 't' } else { 'p' },
+            relowner: relation.owner, relam: method, reltuples: tuples,
+            relhasindex: indexed.contains(oid), relpersistence: persistence, relhasrules: relation.query().is_some(),
             relkind: kind, relnatts: relation.columns.len(), relchecks: checks.get(oid).copied().unwrap_or(0),
             relhastriggers: linked.contains(oid), relispopulated: relation.is_populated,
-           
-            relreplident: if method == HEAP { 'd' } else { 'n' },
+            relreplident: identity, reloptions: options.filter(|options| !options.is_empty()).cloned(),
             relacl: grants.get(oid).map(|grants| privileges::acl(catalog, relation, grants)));
     }
 }
@@ -112,7 +143,7 @@ fn relations_of_one_kind(name: &str, catalog: &Catalog, rows: &mut Rows) {
         match (name, &relation.kind) {
             ("pg_matviews", _) if relation.materializes.is_some() => row!(rows, schemaname: schema,
                 matviewname: own_name, matviewowner: owner(), hasindexes: indexed.contains(oid),
-                ispopulated: relation.is_populated, definition: relation.view_definition()),
+                ispopulated: relation.is_populated, definition: catalog.view_definition(relation)),
             ("pg_tables", _) if relation.materializes.is_some() => {}
             ("pg_tables", Kind::Table { .. }) => row!(rows, schemaname: schema, tablename: own_name,
                 tableowner: owner(), hasindexes: indexed.contains(oid), hasrules: false, hastriggers: false,
@@ -121,12 +152,7 @@ fn relations_of_one_kind(name: &str, catalog: &Catalog, rows: &mut Rows) {
                 row!(rows, relid: *oid, schemaname: schema, relname: own_name, n_live_tup: *count);
             }
             ("pg_views", Kind::View(_)) => row!(rows, schemaname: schema, viewname: own_name, viewowner: owner(),
-                definition: relation.view_definition()),
-            ("pg_index", Kind::Index { table, keys, is_unique, is_primary }) => row!(rows, indexrelid: *oid,
-                indrelid: *table, indnatts: keys.len(), indnkeyatts: keys.len(), indisunique: *is_unique,
-                indisprimary: *is_primary, indimmediate: true, indisvalid: true, indisready: true, indislive: true,
-                indkey: keys.clone(), indclass: vec![0_u32; keys.len()], indoption: vec![0_i16; keys.len()],
-                indcollation: relation.columns.iter().map(|column| collation(column.pg_type)).collect::<Vec<_>>()),
+                definition: catalog.view_definition(relation)),
             ("pg_indexes", Kind::Index { table, .. }) => row!(rows, schemaname: schema, indexname: own_name,
                 tablename: &catalog.relations[table].name.table, indexdef: catalog.index_definition(relation, false)),
             ("pg_sequence", Kind::Sequence { pg_type, options, .. }) => row!(rows, seqrelid: *oid,
@@ -149,10 +175,15 @@ fn attributes(catalog: &Catalog, rows: &mut Rows) {
         for (at, column) in relation.columns.iter().enumerate() {
             let identity = column.identity.map_or("", |(kind, _)| if kind == IdentityKind::Always { "a" } else { "d" });
             let pg_type = column.pg_type;
-            row!(rows, attrelid: *oid, attname: &column.name, atttypid: pg_type.oid(), attstattarget: -1_i32,
+            let tuning = catalog.details.get(oid).and_then(|details| details.columns.get(&column.name));
+            row!(rows, attrelid: *oid, attname: &column.name, atttypid: pg_type.oid(),
+                attstattarget: tuning.and_then(|tuning| tuning.statistics).unwrap_or(-1),
+                attcompression: tuning.and_then(|tuning| tuning.compression).map(String::from).unwrap_or_default(),
+                attoptions: tuning.map(|tuning| tuning.options.clone()).filter(|options| !options.is_empty()),
                 attlen: pg_type.length(), attnum: at + 1, attndims: i32::from(pg_type.array), attcacheoff: -1_i32,
                 atttypmod: column.modifier, attbyval: is_by_value(pg_type), attalign: alignment(pg_type),
-                attstorage: storage(pg_type), attnotnull: column.not_null, atthasdef: column.expression().is_some(),
+                attstorage: tuning.and_then(|tuning| tuning.storage).unwrap_or_else(|| storage(pg_type)),
+                attnotnull: column.not_null, atthasdef: column.expression().is_some(),
                 attidentity: identity, attgenerated: if column.generated.is_some() { "s" } else { "" },
                 attislocal: true, attcollation: collation(pg_type));
         }
@@ -179,11 +210,14 @@ fn constraints(catalog: &Catalog, rows: &mut Rows) {
             Rule::ForeignKey { parent, key } => ('f', None, Some((&catalog.relations[parent], key))),
         };
         row!(rows, oid: *oid, conname: &constraint.name, connamespace: catalog.namespace(table), contype: kind,
+            condeferrable: foreign.is_some_and(|(_, key)| deferral(key).0),
+            condeferred: foreign.is_some_and(|(_, key)| deferral(key).1),
             convalidated: constraint.is_validated, conrelid: table.oid, conindid: constraint.index,
             confrelid: foreign.map_or(0, |(parent, _)| parent.oid),
             confupdtype: foreign.map_or(' ', |(_, key)| action(key, "UPDATE").1),
             confdeltype: foreign.map_or(' ', |(_, key)| action(key, "DELETE").1),
-            confmatchtype: if foreign.is_some() { 's' } else { ' ' }, conislocal: true, connoinherit: check.is_none(),
+            confmatchtype: foreign.map_or(' ', |(_, key)| if key.options.contains("MATCH FULL") { 'f' } else { 's' }),
+            conislocal: true, connoinherit: check.is_none(),
             conkey: table.positions(&constraint.columns),
             confkey: foreign.map(|(parent, key)| parent.positions(&key.referenced)),
             conbin: check.map(|sql| format!("({sql})")));
@@ -191,9 +225,14 @@ fn constraints(catalog: &Catalog, rows: &mut Rows) {
 }
 
 fn descriptions(catalog: &Catalog, rows: &mut Rows) {
-    for (name, oid) in &catalog.schemas {
-        if let Some(text) = catalog.state.schema_comment(name) {
+    for oid in catalog.schemas.values() {
+        if let Some(text) = catalog.schema_comment(*oid) {
             row!(rows, objoid: *oid, classoid: PG_NAMESPACE, description: text);
+        }
+    }
+    for oid in catalog.constraints.keys() {
+        if let Some(text) = catalog.constraint_comment(*oid) {
+            row!(rows, objoid: *oid, classoid: PG_CONSTRAINT, description: text);
         }
     }
     for (oid, relation) in &catalog.relations {

@@ -3,6 +3,7 @@ use std::{fmt, sync::Arc};
 
 use ancho_common::error::Result;
 use ancho_macros::async_trait;
+use ancho_sql::ast::catalog_forms::TABLE_OID;
 use arrow::{
     array::{RecordBatch, RecordBatchOptions},
     datatypes::SchemaRef,
@@ -46,8 +47,12 @@ impl Rows {
     pub fn begin(&mut self) {
         self.count += 1;
         for (at, values) in &mut self.columns {
-            let data_type = self.layout.columns.field(*at).data_type();
-            values.push(if self.layout.required[*at] { Value::zero(data_type) } else { Value::Null });
+            let field = self.layout.columns.field(*at);
+            values.push(match self.layout.required[*at] {
+                true if field.name() == TABLE_OID => self.layout.oid.into(),
+                true => Value::zero(field.data_type()),
+                false => Value::Null,
+            });
         }
     }
 
@@ -74,6 +79,7 @@ pub(super) struct Overlay {
     pub catalog: Arc<Catalog>,
     /// Whether they hide other tables of their names.
     pub wins: bool,
+    pub has_table_oid: bool,
 }
 
 impl CatalogProvider for Overlay {
@@ -88,7 +94,8 @@ impl CatalogProvider for Overlay {
             PG_CATALOG => (PG_CATALOG, self.inner.schema(name)),
             _ => return self.inner.schema(name),
         };
-        Some(Arc::new(OverlaySchema { name, inner, catalog: Arc::clone(&self.catalog), wins: self.wins }))
+        let (catalog, wins, has_table_oid) = (Arc::clone(&self.catalog), self.wins, self.has_table_oid);
+        Some(Arc::new(OverlaySchema { name, inner, catalog, wins, has_table_oid }))
     }
 }
 
@@ -98,6 +105,7 @@ struct OverlaySchema {
     inner: Option<Arc<dyn SchemaProvider>>,
     catalog: Arc<Catalog>,
     wins: bool,
+    has_table_oid: bool,
 }
 
 #[async_trait]
@@ -110,6 +118,7 @@ impl SchemaProvider for OverlaySchema {
         let other = self.inner.as_ref().filter(|inner| inner.table_exist(name));
         match (layouts::find(self.name, name).filter(|_| self.wins || other.is_none()), other) {
             (Some(layout), _) => {
+                let layout = if self.has_table_oid { layout.with_table_oid() } else { layout };
                 let table: Arc<dyn TableProvider> =
                     Arc::new(CatalogTable { layout, catalog: Arc::clone(&self.catalog) });
                 Ok(Some(table))

@@ -2,11 +2,11 @@
 use std::collections::BTreeMap;
 
 use ancho_common::{alter::visible, dialect::SqlDialect, error::Result, spec::settings::keeps_repeats};
-use ancho_control::state::{ClusterState, Comments, Privilege, Securable, Table, TableName};
+use ancho_control::state::{ClusterState, Comments, Privilege, Securable, Table, TableName, details::IndexForm};
 use arrow::datatypes::Schema;
 
 use super::{
-    layouts,
+    indexes, layouts,
     model::{Catalog, Column, Constraint, DATABASE_OWNER, FIRST_HASHED_OID, FIRST_USER_OID, Kind, Relation, Rule},
 };
 
@@ -91,7 +91,7 @@ impl Catalog {
         }
         if !table.primary_key.is_empty() {
             let (name, columns) = (table.key_name(), table.primary_key.clone());
-            let index = self.add_index(&new, &name, &columns, Some(Rule::PrimaryKey));
+            let index = self.add_index(&new, &name, IndexForm::plain(&columns), Some(Rule::PrimaryKey));
             self.add_constraint(Constraint {
                 name,
                 table: oid,
@@ -103,9 +103,11 @@ impl Catalog {
             });
         }
         // `CREATE UNIQUE INDEX` is stored as an index and a constraint of one name.
-        for (name, columns) in &declared.indexes {
+        self.details.insert(oid, declared.details()?);
+        let forms = declared.index_forms()?;
+        for (name, form) in &forms {
             let is_unique = declared.unique().any(|(unique, _)| unique == name);
-            self.add_index(&new, name, columns, is_unique.then_some(Rule::Unique));
+            self.add_index(&new, name, form.clone(), is_unique.then_some(Rule::Unique));
         }
         for (name, stored) in declared.named {
             if stored.rejects_null()
@@ -118,8 +120,10 @@ impl Catalog {
             }
             let (rule, index) = match stored.check {
                 Some(sql) => (Rule::Check(written(&sql)), 0),
-                None if declared.indexes.contains_key(&name) => continue,
-                None => (Rule::Unique, self.add_index(&new, &name, &stored.columns, Some(Rule::Unique))),
+                None if forms.contains_key(&name) => continue,
+                None => {
+                    (Rule::Unique, self.add_index(&new, &name, IndexForm::plain(&stored.columns), Some(Rule::Unique)))
+                }
             };
             let (columns, is_validated) = (stored.columns, stored.validated);
             self.add_constraint(Constraint { name, table: oid, columns, index, is_validated, is_enforced: true, rule });
@@ -128,14 +132,15 @@ impl Catalog {
         Ok(())
     }
 
-    fn add_index(&mut self, table: &Relation, name: &str, columns: &[String], key: Option<Rule>) -> u32 {
-        let (keys, is_primary) = (table.positions(columns), matches!(key, Some(Rule::PrimaryKey)));
-        let columns = keys.iter().map(|key| &table.columns[key - 1]);
-        let columns = columns.map(|column| Column::new(&column.name, column.pg_type, column.modifier)).collect();
+    fn add_index(&mut self, table: &Relation, name: &str, form: IndexForm, key: Option<Rule>) -> u32 {
+        let ((keys, columns), is_primary) = (indexes::columns(table, &form), matches!(key, Some(Rule::PrimaryKey)));
         // The name of a primary key follows that of its table.
         let oid = self.new_oid("index", table.oid, if is_primary { "" } else { name });
-        let kind = Kind::Index { table: table.oid, keys, is_unique: key.is_some(), is_primary };
+        let kind = Kind::Index { table: table.oid, keys, is_unique: key.is_some(), is_primary, form: Box::new(form) };
         self.add_part(table, oid, name.to_owned(), kind, columns);
+        if let (Some(index), Some(details)) = (self.relations.get_mut(&oid), self.details.get(&table.oid)) {
+            index.comment = details.index_comments.get(name).cloned();
+        }
         oid
     }
 
@@ -156,16 +161,9 @@ impl Catalog {
                     && matches!(other.rule, Rule::PrimaryKey | Rule::Unique)
             };
             let index = self.constraints.values().find(is_referenced).map_or(0, |other| other.index);
+            let is_validated = !key.options.contains("NOT VALID");
             let (table, columns, rule) = (table_oid(table.id.0), key.columns.clone(), Rule::ForeignKey { parent, key });
-            self.add_constraint(Constraint {
-                name,
-                table,
-                columns,
-                index,
-                is_validated: false,
-                is_enforced: false,
-                rule,
-            });
+            self.add_constraint(Constraint { name, table, columns, index, is_validated, is_enforced: false, rule });
         }
     }
 }

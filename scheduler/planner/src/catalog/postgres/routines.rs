@@ -35,7 +35,7 @@ pub(super) fn fill(catalog: &Catalog, rows: &mut Rows) {
         };
         row!(rows, oid: *oid, proname: &function.name.table, pronamespace: catalog.schemas[&function.name.schema],
             proowner: owner.copied().unwrap_or(catalog.default_owner), prolang: SQL, prokind: 'f',
-            proisstrict: function.is_strict, provolatile: volatility, proparallel: 's',
+            proisstrict: function.is_strict, provolatile: volatility, proparallel: 'u', procost: 100_i32,
             pronargs: function.parameters.len(), prorettype: function.returns.oid,
             proargtypes: function.parameter_types(), proargnames: names,
             prosrc: SqlDialect::of_stored(&function.sql).1);
@@ -66,7 +66,7 @@ pub(super) fn is_visible(catalog: &Catalog, arguments: &[Value]) -> Result<Value
 
 fn is_in_path(catalog: &Catalog, function: &Function) -> bool {
     let mut signature = function.signature();
-    let first = catalog.scope.path().find(|schema| {
+    let first = catalog.search_path(false).into_iter().find(|schema| {
         signature.name.schema = (*schema).to_owned();
         catalog.state.function(&signature).is_some()
     });

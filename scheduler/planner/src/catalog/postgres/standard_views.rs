@@ -4,7 +4,8 @@ use ancho_control::state::IdentityKind;
 
 use super::{
     PG_CATALOG,
-    model::{Catalog, Column, Kind, Relation, Rule, action},
+    model::{Catalog, Column, Kind, Relation, Rule, action, deferral},
+    pg_tables::COLLATIONS,
     privileges,
     provider::{Rows, row},
 };
@@ -20,11 +21,28 @@ pub(super) fn fill(view: &str, catalog: &Catalog, rows: &mut Rows) {
         }
         "character_sets" => row!(rows, character_set_name: "UTF8", character_repertoire: "UCS", form_of_use: "UTF8",
             default_collate_catalog: CATALOG),
+        "information_schema_catalog_name" => row!(rows, catalog_name: CATALOG),
+        "collations" => {
+            for (_, name, _) in COLLATIONS {
+                row!(rows, collation_catalog: CATALOG, collation_schema: PG_CATALOG, collation_name: name,
+                    pad_attribute: "NO PAD");
+            }
+        }
+        "view_table_usage" => view_table_usage(catalog, rows),
         "table_privileges" | "role_table_grants" => table_privileges(catalog, rows),
         "tables" | "views" | "columns" => {
-            catalog.relations.values().for_each(|relation| of_relation(view, relation, rows));
+            catalog.relations.values().for_each(|relation| of_relation(view, catalog, relation, rows));
         }
         _ => of_constraints(view, catalog, rows),
+    }
+}
+
+fn view_table_usage(catalog: &Catalog, rows: &mut Rows) {
+    for view in catalog.state.views().filter(|view| catalog.by_name.contains_key(&view.name)) {
+        for read in view.reads.iter().filter(|read| catalog.by_name.contains_key(*read)) {
+            row!(rows, view_catalog: CATALOG, view_schema: &view.name.schema, view_name: &view.name.table,
+                table_catalog: CATALOG, table_schema: &read.schema, table_name: &read.table);
+        }
     }
 }
 
@@ -32,12 +50,13 @@ fn yes(holds: bool) -> &'static str {
     if holds { "YES" } else { "NO" }
 }
 
-fn of_relation(view: &str, relation: &Relation, rows: &mut Rows) {
+fn of_relation(view: &str, catalog: &Catalog, relation: &Relation, rows: &mut Rows) {
     let (schema, name) = (&relation.name.schema, &relation.name.table);
     let kind = match relation.kind {
         Kind::Index { .. } | Kind::Sequence { .. } => return,
-        _ if relation.name.is_temporary() => "LOCAL TEMPORARY",
-        _ if relation.materializes.is_some() => "MATERIALIZED VIEW",
+        // The standard has no materialized views.
+        _ if relation.materializes.is_some() => return,
+        Kind::Table { .. } if relation.name.is_temporary() => "LOCAL TEMPORARY",
         Kind::Table { .. } => "BASE TABLE",
         Kind::View(_) => "VIEW",
     };
@@ -45,7 +64,7 @@ fn of_relation(view: &str, relation: &Relation, rows: &mut Rows) {
         ("tables", _) => row!(rows, table_catalog: CATALOG, table_schema: schema, table_name: name, table_type: kind,
             is_insertable_into: yes(is_writable(relation)), is_typed: "NO"),
         ("views", Kind::View(_)) => row!(rows, table_catalog: CATALOG, table_schema: schema, table_name: name,
-            view_definition: relation.view_definition(), check_option: "NONE", is_updatable: "NO",
+            view_definition: catalog.view_definition(relation), check_option: "NONE", is_updatable: "NO",
             is_insertable_into: "NO", is_trigger_updatable: "NO", is_trigger_deletable: "NO",
             is_trigger_insertable_into: "NO"),
         ("columns", _) => columns(relation, rows),
@@ -112,10 +131,12 @@ fn of_constraints(view: &str, catalog: &Catalog, rows: &mut Rows) {
             Rule::Check(_) => ("CHECK", table, &constraint.columns),
             Rule::ForeignKey { parent, key } => ("FOREIGN KEY", &catalog.relations[parent].name, &key.referenced),
         };
+        let (is_deferrable, is_deferred) =
+            if let Rule::ForeignKey { key, .. } = &constraint.rule { deferral(key) } else { (false, false) };
         match (view, &constraint.rule) {
             ("table_constraints", rule) => row!(rows, constraint_catalog: CATALOG, constraint_schema: schema,
                 constraint_name: name, table_catalog: CATALOG, table_schema: schema, table_name: &table.table,
-                constraint_type: kind, is_deferrable: "NO", initially_deferred: "NO",
+                constraint_type: kind, is_deferrable: yes(is_deferrable), initially_deferred: yes(is_deferred),
                 enforced: yes(constraint.is_enforced), nulls_distinct: matches!(rule, Rule::Unique).then_some("YES")),
             ("check_constraints", Rule::Check(sql)) => row!(rows, constraint_catalog: CATALOG,
                 constraint_schema: schema, constraint_name: name, check_clause: format!("(({sql}))")),
@@ -123,7 +144,8 @@ fn of_constraints(view: &str, catalog: &Catalog, rows: &mut Rows) {
                 constraint_schema: schema, constraint_name: name, unique_constraint_catalog: CATALOG,
                 unique_constraint_schema: &used_table.schema,
                 unique_constraint_name: catalog.relations.get(&constraint.index).map(|index| &index.name.table),
-                match_option: "NONE", update_rule: action(key, "UPDATE").0,
+                match_option: if key.options.contains("MATCH FULL") { "FULL" } else { "NONE" },
+                update_rule: action(key, "UPDATE").0,
                 delete_rule: action(key, "DELETE").0),
             ("key_column_usage", Rule::PrimaryKey | Rule::Unique | Rule::ForeignKey { .. }) => {
                 for (at, column) in constraint.columns.iter().enumerate() {

@@ -92,7 +92,7 @@ impl Value {
         changed.collect::<Result<Vec<_>>>().map(Self::List)
     }
 
-    fn items(&self) -> &[Self] {
+    pub fn items(&self) -> &[Self] {
         if let Self::List(items) = self { items } else { &[] }
     }
 }

@@ -1,0 +1,336 @@
+//! `CREATE INDEX` in PostgreSQL's grammar.
+use std::ops::ControlFlow;
+
+use ancho_common::{
+    dialect::folded,
+    error::{Condition, Error, Refinement, Result},
+    ignored::note,
+    release::ClusterVersion,
+    table_options::{INDEXES, TableOptions, check_table_option, index_list},
+    walk::walk_expressions_mut,
+};
+use ancho_control::state::{
+    ClusterState, Command, ConstraintChange, Table, TableName,
+    alter::adjusted,
+    details::{BTREE, Expression, IndexForm, Key, METHODS},
+    lookup::existing,
+};
+use ancho_frontend::caller::Caller;
+use ancho_planner::catalog::{federation::check_stores_rows, names::Names, object_name};
+use ancho_sql::parse::statement::takes;
+use datafusion::logical_expr::sqlparser::{
+    ast::{BinaryOperator, Expr, Ident, Spanned},
+    parser::Parser,
+    tokenizer::{Span, Token},
+};
+use futures::FutureExt;
+
+use super::{
+    edit,
+    reading::{end, identifier, list, name, object, parameters, syntax, words},
+    tuning::{Options, index_options},
+};
+use crate::{
+    context::StatementContext,
+    statements::constraints::{
+        alter::add_index,
+        declare::{Declared, Rule, check_name, free_name},
+        text::to_sql,
+    },
+};
+
+/// As in PostgreSQL.
+const MAX_COLUMNS: usize = 32;
+const MAX_NAME_BYTES: usize = 63;
+
+#[derive(Debug, Clone)]
+pub(crate) struct CreateIndex {
+    pub(super) table: TableName,
+    pub(super) is_unique: bool,
+    name: Option<String>,
+    if_not_exists: bool,
+    form: IndexForm,
+    /// Each column that it names, as written.
+    columns: Vec<Ident>,
+    span: Span,
+}
+
+impl CreateIndex {
+    /// Reads what follows `CREATE`.
+    pub(super) fn read(parser: &mut Parser<'_>, names: &Names<'_>) -> Result<Self> {
+        let is_unique = takes(parser, "UNIQUE");
+        words(parser, "INDEX")?;
+        if takes(parser, "CONCURRENTLY") {
+            note("CONCURRENTLY");
+        }
+        let if_not_exists = takes(parser, "IF NOT EXISTS");
+        let own_name = if takes(parser, "ON") { None } else { Some(index_name(parser)?) };
+        // No table inherits from another.
+        takes(parser, "ONLY");
+        let mut table = object(parser)?;
+        let span = table.span();
+        names.existing(&mut table)?;
+        let (mut columns, mut form) = (Vec::new(), IndexForm { method: method(parser)?, ..IndexForm::default() });
+        form.keys = list(parser, |parser| key(parser, &mut columns))?;
+        if takes(parser, "INCLUDE") {
+            note("INCLUDE");
+            let included = list(parser, identifier)?;
+            form.included = included.iter().map(folded).collect();
+            columns.extend(included);
+        }
+        let equates_nulls = !takes(parser, "NULLS DISTINCT") && takes(parser, "NULLS NOT DISTINCT");
+        if takes(parser, "WITH") {
+            Options::Set(index_options(parameters(parser)?)?).apply(&mut form.options);
+        }
+        if takes(parser, "TABLESPACE") {
+            note("TABLESPACE");
+            name(parser)?;
+        }
+        let predicate = if takes(parser, "WHERE") { Some(parser.parse_expr().map_err(syntax)?) } else { None };
+        end(parser)?;
+        if form.keys.len() + form.included.len() > MAX_COLUMNS {
+            return Err(Error::invalid(format!("an index may have {MAX_COLUMNS} columns")).at(span));
+        }
+        if is_unique {
+            check_unique(&form, predicate.as_ref(), equates_nulls).map_err(|error| error.at(span))?;
+        }
+        form.predicate = predicate.map(|condition| expression(condition, &mut columns)).transpose()?;
+        Ok(Self { table: object_name(&table)?, is_unique, name: own_name, if_not_exists, form, columns, span })
+    }
+
+    pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
+        let state = engine.state().await?;
+        let table = existing(&state, &self.table).map_err(|error| error.at(self.span))?;
+        check_stores_rows(&table)?;
+        let is_missing = |column: &&Ident| table.schema.0.column_with_name(&folded(column)).is_none();
+        if let Some(column) = self.columns.iter().find(is_missing) {
+            let error = Error::invalid(format!("column {} of table {} does not exist", folded(column), table.name));
+            return Err(error.with(Condition::UnknownColumn).at(column.span));
+        }
+        if !self.form.is_plain() {
+            state.require(ClusterVersion::V4, "this form of CREATE INDEX")?;
+        }
+        let is_postgresql = engine.dialect().is_postgresql();
+        let is_taken = |name: &str| self.is_taken(&state, &table, name, is_postgresql);
+        let name = match &self.name {
+            Some(name) if is_taken(name) && self.if_not_exists => return Ok(0),
+            Some(name) if is_taken(name) => return Err(Error::already_exists(format!("index {name} already exists"))),
+            Some(name) => name.clone(),
+            None => free_name(&self.default_name(), |name| is_taken(name) || table.has_index(name)),
+        };
+        let name = &name;
+        let Some(columns) = self.form.key_columns() else { return self.store(engine, caller, name).await };
+        if self.is_unique {
+            let own_name = (self.name.is_some() || is_postgresql || !self.form.is_plain()).then(|| name.clone());
+            let constraint = Declared { name: own_name, rule: Rule::Unique(columns) };
+            engine.add_constraint(table.id, &constraint, true).boxed().await?;
+            if self.form.is_plain() {
+                return engine.writer().nothing(&table, caller).await;
+            }
+            return edit(engine, &self.table, caller, &|_, _, change| self.describe(change, name)).await;
+        }
+        // Only an index with a name is in the catalog, can be deferred to a commit, and is kept by refreshes.
+        let needs_name = engine.transaction().is_some()
+            || table.is_materialized_view()
+            || (is_postgresql && table.dataset.is_none() && state.cluster_version() >= ClusterVersion::V4);
+        if self.name.is_some() || needs_name || !self.form.is_plain() {
+            return self.store(engine, caller, name).await;
+        }
+        let columns = &columns;
+        let added = engine.write_attempts(|state, _| async move {
+            match unnamed_index(&*existing(&state, &self.table)?, columns)? {
+                Some(command) => Ok(engine.define(command, caller).await?),
+                None => Ok(0),
+            }
+        });
+        added.await
+    }
+
+    fn is_taken(&self, state: &ClusterState, table: &Table, name: &str, is_postgresql: bool) -> bool {
+        let full = TableName { schema: table.name.schema.clone(), table: name.to_owned() };
+        // `SHOW CREATE TABLE` writes a unique index as a constraint and an index of one name.
+        let is_of_other = || state.table_of_any_index(&full.schema, name).is_some_and(|other| other.id != table.id);
+        let is_of_key = || !table.primary_key.is_empty() && table.key_name() == name;
+        state.table_of_index(&full.schema, name).is_some()
+            || (is_postgresql && (state.has_relation(&full) || is_of_other() || is_of_key()))
+    }
+
+    /// As PostgreSQL chooses it.
+    fn default_name(&self) -> String {
+        let mut labels = Vec::new();
+        for label in self.form.keys.iter().map(|key| key.value.label()).chain(self.form.included.iter().cloned()) {
+            let label = free_name(&label, |name| labels.iter().any(|other: &String| other == name));
+            labels.push(label);
+        }
+        let (mut table, mut columns) = (self.table.table.clone(), labels.join("_"));
+        while table.len() + columns.len() + "__idx".len() > MAX_NAME_BYTES {
+            if table.len() > columns.len() {
+                table.pop()
+            } else {
+                columns.pop()
+            };
+        }
+        format!("{table}_{columns}_idx")
+    }
+
+    /// Stores an index that is not unique, and puts it to use if it can find exact values.
+    async fn store(&self, engine: &StatementContext, caller: &Caller, name: &str) -> Result<u64> {
+        check_name(name)?;
+        let finds_values = [BTREE, "hash"].contains(&self.form.method.as_str()) && self.form.predicate.is_none();
+        let columns = self.form.key_columns().filter(|_| finds_values);
+        let must_be_used = self.form.is_plain() && !engine.dialect().is_postgresql();
+        let add = |state: &ClusterState, table: &Table, change: &mut ConstraintChange| {
+            if state.table_of_index(&table.name.schema, name).is_some() {
+                return Err(Error::already_exists(format!("index {name} already exists")));
+            }
+            let why = match columns.as_ref().map(|columns| add_index(state, table, change, name, columns)) {
+                Some(Ok(())) if self.form.is_plain() => return Ok(()),
+                Some(Ok(())) => return self.describe(change, name),
+                Some(Err(error)) if must_be_used || state.cluster_version() < ClusterVersion::V4 => return Err(error),
+                Some(Err(error)) => error.message,
+                None => "only a btree or hash index over columns, without WHERE, is".to_owned(),
+            };
+            engine.request.notices.add(format!("index {name} is stored, but not used: {why}"));
+            self.describe(change, name)
+        };
+        edit(engine, &self.table, caller, &add).await
+    }
+
+    fn describe(&self, change: &mut ConstraintChange, name: &str) -> Result<()> {
+        change.constraints.edit_details(|details| {
+            details.indexes.insert(name.to_owned(), self.form.clone());
+        })
+    }
+}
+
+/// The name, and the `ON` after it.
+fn index_name(parser: &mut Parser<'_>) -> Result<String> {
+    let own = name(parser)?;
+    if parser.consume_token(&Token::Period) {
+        let text = "an index is in the schema of its table, so its name has none";
+        return Err(Error::unsupported(text).at(parser.peek_token().span));
+    }
+    words(parser, "ON").map(|()| own)
+}
+
+fn method(parser: &mut Parser<'_>) -> Result<String> {
+    if !takes(parser, "USING") {
+        return Ok(BTREE.to_owned());
+    }
+    let written = identifier(parser)?;
+    let method = folded(&written);
+    if METHODS.iter().any(|(known, _)| *known == method) {
+        return Ok(method);
+    }
+    let error = Error::not_found(format!("access method {method} does not exist"));
+    Err(error.in_postgresql(Refinement::UnknownObject).at(written.span))
+}
+
+fn key(parser: &mut Parser<'_>, columns: &mut Vec<Ident>) -> Result<Key> {
+    // As an expression, a column with the name of a type or function might be misread.
+    let mut value = match (parser.peek_token().token, parser.peek_nth_token(1).token) {
+        (Token::Word(_), Token::Word(_) | Token::Comma | Token::RParen) => Expr::Identifier(identifier(parser)?),
+        _ => parser.parse_expr().map_err(syntax)?,
+    };
+    let mut collation = if takes(parser, "COLLATE") { Some(object(parser)?) } else { None };
+    if let Expr::Collate { expr, collation: name } = value {
+        (value, collation) = (*expr, Some(name));
+    }
+    let is_order = |word: &str| ["ASC", "DESC", "NULLS"].iter().any(|order| word.eq_ignore_ascii_case(order));
+    let class = match parser.peek_token().token {
+        Token::Word(word) if !is_order(&word.value) => Some(object(parser)?.to_string().to_lowercase()),
+        _ => None,
+    };
+    let is_descending = !takes(parser, "ASC") && takes(parser, "DESC");
+    let has_nulls_first = takes(parser, "NULLS FIRST") || (!takes(parser, "NULLS LAST") && is_descending);
+    if is_descending || has_nulls_first || class.is_some() || collation.is_some() {
+        note("an order, collation or operator class in an index");
+    }
+    let collation = collation.and_then(|name| name.0.last()?.as_ident().map(folded)).filter(|name| name != "default");
+    Ok(Key { value: expression(value, columns)?, collation, class, is_descending, has_nulls_first })
+}
+
+fn unnested(mut expr: &Expr) -> &Expr {
+    while let Expr::Nested(inner) = expr {
+        expr = inner;
+    }
+    expr
+}
+
+/// The stored form, which is in parentheses unless it is a column or a call. It is never computed.
+fn expression(written: Expr, columns: &mut Vec<Ident>) -> Result<Expression> {
+    const MARK: char = '\0';
+    if to_sql(&written).contains(MARK) {
+        return Err(Error::invalid("an expression of an index cannot contain a zero byte").at(written.span()));
+    }
+    let mut expr = match written {
+        plain @ (Expr::Identifier(_) | Expr::Function(_)) => plain,
+        other => match unnested(&other) {
+            plain @ (Expr::Identifier(_) | Expr::CompoundIdentifier(_) | Expr::Function(_)) => plain.clone(),
+            inner => Expr::Nested(Box::new(inner.clone())),
+        },
+    };
+    let refused = walk_expressions_mut(&mut expr, |part| {
+        let column = match &*part {
+            Expr::Identifier(name) => Some(name.clone()),
+            Expr::CompoundIdentifier(names) => names.last().cloned(),
+            Expr::Subquery(_) | Expr::InSubquery { .. } | Expr::Exists { .. } => {
+                return ControlFlow::Break(part.span());
+            }
+            _ => None,
+        };
+        if let Some(column) = column {
+            *part = Expr::Identifier(Ident::new(format!("{MARK}{}{MARK}", folded(&column))));
+            columns.push(column);
+        }
+        ControlFlow::Continue(())
+    });
+    match refused.break_value() {
+        Some(span) => Err(Error::unsupported("a subquery in an index is not supported").at(span)),
+        None => Ok(Expression(to_sql(&expr).split(MARK).map(str::to_owned).collect())),
+    }
+}
+
+/// Refuses a unique index that is not a `UNIQUE` constraint over its keys.
+fn check_unique(form: &IndexForm, predicate: Option<&Expr>, equates_nulls: bool) -> Result<()> {
+    let what = match form.key_columns() {
+        None => "over an expression is not supported; index a generated column instead".to_owned(),
+        Some(_) if form.method != BTREE => format!("is not supported by the access method {}", form.method),
+        Some(_) if equates_nulls => "with NULLS NOT DISTINCT is not supported".to_owned(),
+        Some(keys) if predicate.is_some_and(|condition| !only_skips_nulls(condition, &keys)) => {
+            "with WHERE is not supported; index a generated column that is NULL in the other rows".to_owned()
+        }
+        Some(_) => return Ok(()),
+    };
+    Err(Error::unsupported(format!("a unique index {what}")))
+}
+
+/// Whether it leaves out only rows with a NULL in the key, which conflict with no other.
+fn only_skips_nulls(condition: &Expr, keys: &[String]) -> bool {
+    match unnested(condition) {
+        Expr::BinaryOp { left, op: BinaryOperator::And, right } => {
+            only_skips_nulls(right, keys) && only_skips_nulls(left, keys)
+        }
+        Expr::IsNotNull(value) => matches!(unnested(value), Expr::Identifier(name) if keys.contains(&folded(name))),
+        _ => false,
+    }
+}
+
+/// Adds columns to the option `indexes`.
+fn unnamed_index(table: &Table, columns: &[String]) -> Result<Option<Command>> {
+    if table.dataset.is_some() {
+        let text = format!("the indexes of table {} are those of its spec; apply that", table.name);
+        return Err(Error::unsupported(text));
+    }
+    let mut indexes = TableOptions::parse(&table.params).indexes;
+    if indexes.iter().any(|known| known == columns) {
+        let text = format!("table {} has an index over ({}) already", table.name, columns.join(", "));
+        return Err(Error::already_exists(text));
+    }
+    indexes.push(columns.to_vec());
+    let mut params = table.params.clone();
+    let list = index_list(&indexes);
+    check_table_option(INDEXES, &list).map_err(Error::invalid)?;
+    params.insert(INDEXES.to_owned(), list);
+    adjusted(table, params, None)
+}

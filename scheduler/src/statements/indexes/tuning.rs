@@ -1,0 +1,305 @@
+//! Clauses that only tune PostgreSQL. Each gives a notice, and is stored if a dump would show it.
+use ancho_common::{
+    error::{Condition, Error, Refinement, Result},
+    ignored::note,
+    release::ClusterVersion,
+    sql_text::significant,
+};
+use ancho_control::state::{
+    CONSTRAINTS, Constraints, NewTable, Table,
+    details::{Details, ReplicaIdentity},
+};
+use ancho_planner::distribute::topology::Topology;
+use ancho_sql::parse::statement::takes;
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::sqlparser::{
+    ast::{CreateTable, CreateTableOptions, Expr, Ident, SqlOption, Value},
+    parser::Parser,
+    tokenizer::Token,
+};
+
+use super::reading::{bad_value, expected, is_at_end, name, parameters, value};
+
+const OF_INDEXES: [&str; 7] = [
+    "fillfactor",
+    "deduplicate_items",
+    "buffering",
+    "fastupdate",
+    "gin_pending_list_limit",
+    "pages_per_range",
+    "autosummarize",
+];
+const OF_TABLES: [&str; 7] = [
+    "fillfactor",
+    "toast_tuple_target",
+    "parallel_workers",
+    "vacuum_index_cleanup",
+    "vacuum_truncate",
+    "log_autovacuum_min_duration",
+    "user_catalog_table",
+];
+/// Carries the word `UNLOGGED` through the syntax tree, as an option.
+const UNLOGGED: &str = "__ancho_unlogged";
+const MAX_STATISTICS: i32 = 10_000;
+
+type Parameters = Vec<(String, String)>;
+
+/// `SET (…)` or `RESET (…)`.
+#[derive(Debug, Clone)]
+pub(crate) enum Options {
+    Set(Parameters),
+    Reset(Parameters),
+}
+
+/// A change of `ALTER TABLE`.
+#[derive(Debug, Clone)]
+pub(crate) enum Tuning {
+    Options(Options),
+    Unlogged(bool),
+    ClusterOn(Option<String>),
+    ReplicaIdentity(Option<ReplicaIdentity>),
+    Column(String, OfColumn),
+    /// It concerns something that does not exist here, such as a tablespace.
+    Nothing,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum OfColumn {
+    Statistics(Option<i32>),
+    Storage(char),
+    Compression(Option<char>),
+    Options(Options),
+}
+
+impl Options {
+    /// `None` if neither is next.
+    pub(super) fn read(parser: &mut Parser<'_>) -> Result<Option<Self>> {
+        Ok(match parser.peek_nth_token(1).token == Token::LParen {
+            true if takes(parser, "SET") => Some(Self::Set(parameters(parser)?)),
+            true if takes(parser, "RESET") => Some(Self::Reset(parameters(parser)?)),
+            _ => None,
+        })
+    }
+
+    fn parameters(&self) -> &Parameters {
+        let (Self::Set(parameters) | Self::Reset(parameters)) = self;
+        parameters
+    }
+
+    pub(super) fn apply(&self, stored: &mut Vec<String>) {
+        // There are no TOAST tables.
+        for (name, value) in self.parameters().iter().filter(|(name, _)| !name.starts_with("toast.")) {
+            stored.retain(|option| option.split('=').next() != Some(name.as_str()));
+            stored.extend(matches!(self, Self::Set(_)).then(|| format!("{name}={value}")));
+        }
+    }
+}
+
+fn is_of_tables(name: &str) -> bool {
+    let name = name.strip_prefix("toast.").unwrap_or(name);
+    OF_TABLES.contains(&name) || name.starts_with("autovacuum_")
+}
+
+fn noted(parameters: &Parameters) -> Result<()> {
+    for (name, value) in parameters {
+        if name == "fillfactor" && !value.parse::<u8>().is_ok_and(|percent| (10..=100).contains(&percent)) {
+            return Err(bad_value(format!("fillfactor must be from 10 to 100, not {value}")));
+        }
+        note(name);
+    }
+    Ok(())
+}
+
+/// Checks the storage parameters of an index.
+pub(super) fn index_options(parameters: Parameters) -> Result<Parameters> {
+    if let Some((name, _)) = parameters.iter().find(|(name, _)| !OF_INDEXES.contains(&name.as_str())) {
+        return Err(bad_value(format!("an index has no parameter {name}")));
+    }
+    noted(&parameters).map(|()| parameters)
+}
+
+impl Tuning {
+    /// The changes up to the end of the statement; `None` if any is of another kind.
+    pub(super) fn read_all(parser: &mut Parser<'_>) -> Result<Option<Vec<Self>>> {
+        let (mut changes, mut clauses) = (Vec::new(), Vec::new());
+        loop {
+            let Some((change, clause)) = Self::read(parser)? else { return Ok(None) };
+            changes.push(change);
+            clauses.push(clause);
+            if !parser.consume_token(&Token::Comma) {
+                break;
+            }
+        }
+        if !is_at_end(parser) {
+            return Ok(None);
+        }
+        for (change, clause) in changes.iter().zip(clauses) {
+            match change {
+                Self::Options(Options::Set(parameters)) => noted(parameters)?,
+                _ => note(clause),
+            }
+        }
+        Ok(Some(changes))
+    }
+
+    /// A change, and what its notice calls it.
+    fn read(parser: &mut Parser<'_>) -> Result<Option<(Self, &'static str)>> {
+        let whole = [
+            ("SET LOGGED", Self::Unlogged(false)),
+            ("SET UNLOGGED", Self::Unlogged(true)),
+            ("SET WITHOUT CLUSTER", Self::ClusterOn(None)),
+            ("SET WITHOUT OIDS", Self::Nothing),
+            ("SET ACCESS METHOD heap", Self::Nothing),
+            ("REPLICA IDENTITY DEFAULT", Self::ReplicaIdentity(None)),
+            ("REPLICA IDENTITY FULL", Self::ReplicaIdentity(Some(ReplicaIdentity::Full))),
+            ("REPLICA IDENTITY NOTHING", Self::ReplicaIdentity(Some(ReplicaIdentity::Nothing))),
+            // No table has a trigger, and no foreign key is enforced.
+            ("DISABLE TRIGGER ALL", Self::Nothing),
+            ("DISABLE TRIGGER USER", Self::Nothing),
+            ("ENABLE TRIGGER ALL", Self::Nothing),
+            ("ENABLE TRIGGER USER", Self::Nothing),
+        ];
+        if let Some((words, change)) = whole.into_iter().find(|(words, _)| takes(parser, words)) {
+            return Ok(Some((change, words)));
+        }
+        Ok(if takes(parser, "SET TABLESPACE") {
+            name(parser)?;
+            Some((Self::Nothing, "TABLESPACE"))
+        } else if takes(parser, "CLUSTER ON") {
+            Some((Self::ClusterOn(Some(name(parser)?)), "CLUSTER ON"))
+        } else if takes(parser, "REPLICA IDENTITY USING INDEX") {
+            Some((Self::ReplicaIdentity(Some(ReplicaIdentity::Index(name(parser)?))), "REPLICA IDENTITY"))
+        } else if takes(parser, "ALTER") {
+            takes(parser, "COLUMN");
+            let Ok(column) = name(parser) else { return Ok(None) };
+            OfColumn::read(parser)?.map(|(change, clause)| (Self::Column(column, change), clause))
+        } else {
+            // Ancho's own options have the same clause, and values of more kinds.
+            let are_known = |options: &Options| options.parameters().iter().all(|(name, _)| is_of_tables(name));
+            let options = Options::read(parser).ok().flatten().filter(are_known);
+            options.map(|options| (Self::Options(options), "RESET of a storage parameter"))
+        })
+    }
+
+    /// Checks that the table has what it names.
+    pub(super) fn check(&self, table: &Table) -> Result<()> {
+        match self {
+            Self::ClusterOn(Some(index)) | Self::ReplicaIdentity(Some(ReplicaIdentity::Index(index)))
+                if !table.has_index(index) =>
+            {
+                let error = Error::not_found(format!("index {index} of table {} does not exist", table.name));
+                Err(error.in_postgresql(Refinement::UnknownObject))
+            }
+            Self::Column(column, _) if table.schema.0.column_with_name(column).is_none() => {
+                Err(Error::invalid(format!("table {} has no column {column}", table.name))
+                    .with(Condition::UnknownColumn))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn apply(&self, details: &mut Details) {
+        match self {
+            Self::Options(options) => options.apply(&mut details.options),
+            Self::Unlogged(is_unlogged) => details.is_unlogged = *is_unlogged,
+            Self::ClusterOn(index) => details.clustered_on.clone_from(index),
+            Self::ReplicaIdentity(identity) => details.replica_identity.clone_from(identity),
+            Self::Column(column, change) => {
+                let tuning = details.columns.entry(column.clone()).or_default();
+                match change {
+                    OfColumn::Statistics(target) => tuning.statistics = *target,
+                    OfColumn::Storage(storage) => tuning.storage = Some(*storage),
+                    OfColumn::Compression(method) => tuning.compression = *method,
+                    OfColumn::Options(options) => options.apply(&mut tuning.options),
+                }
+            }
+            Self::Nothing => {}
+        }
+    }
+}
+
+impl OfColumn {
+    fn read(parser: &mut Parser<'_>) -> Result<Option<(Self, &'static str)>> {
+        Ok(if takes(parser, "SET STATISTICS") {
+            let Ok(target) = value(parser)?.parse::<i32>() else { return expected(parser, "an integer") };
+            if target < -1 {
+                return Err(bad_value(format!("the statistics target {target} is too low")));
+            }
+            Some((Self::Statistics((target >= 0).then(|| target.min(MAX_STATISTICS))), "SET STATISTICS"))
+        } else if takes(parser, "SET STORAGE") {
+            let storage = match name(parser)?.as_str() {
+                "plain" => 'p',
+                "external" => 'e',
+                "extended" => 'x',
+                "main" => 'm',
+                other => return Err(bad_value(format!("{other} is no type of storage"))),
+            };
+            Some((Self::Storage(storage), "SET STORAGE"))
+        } else if takes(parser, "SET COMPRESSION") {
+            let method = match name(parser)?.as_str() {
+                "default" => None,
+                "pglz" => Some('p'),
+                "lz4" => Some('l'),
+                other => return Err(bad_value(format!("{other} is no method of compression"))),
+            };
+            Some((Self::Compression(method), "SET COMPRESSION"))
+        } else {
+            let options = Options::read(parser)?;
+            let mut names = options.iter().flat_map(Options::parameters).map(|(name, _)| name.as_str());
+            if let Some(name) = names.find(|name| !["n_distinct", "n_distinct_inherited"].contains(name)) {
+                return Err(bad_value(format!("a column has no parameter {name}")));
+            }
+            options.map(|options| (Self::Options(options), "n_distinct"))
+        })
+    }
+}
+
+/// Gives the notices of a `CREATE TABLE` that was parsed from `sql`, and keeps its `UNLOGGED` for [`take`].
+pub(crate) fn prepare(create: &mut CreateTable, sql: &str) {
+    if significant(sql).nth(1).is_some_and(|word| word.is("unlogged")) {
+        let mark = SqlOption::KeyValue { key: Ident::new(UNLOGGED), value: Expr::value(Value::Boolean(true)) };
+        match &mut create.table_options {
+            CreateTableOptions::With(options) => options.push(mark),
+            none @ CreateTableOptions::None => *none = CreateTableOptions::With(vec![mark]),
+            _ => {}
+        }
+    }
+    if let CreateTableOptions::With(options) = &create.table_options {
+        options.iter().filter_map(parameter).filter(|(name, _)| is_of_tables(name)).for_each(|(name, _)| note(name));
+    }
+}
+
+fn parameter(option: &SqlOption) -> Option<(String, String)> {
+    let SqlOption::KeyValue { key, value } = option else { return None };
+    Some((key.value.to_lowercase(), value.to_string().trim_matches('\'').to_lowercase()))
+}
+
+/// Takes the tuning out of a `CREATE TABLE`.
+pub(crate) fn take(create: &mut CreateTable) -> Details {
+    let mut details = Details::default();
+    if let CreateTableOptions::With(options) = &mut create.table_options {
+        options.retain(|option| {
+            match parameter(option) {
+                Some((name, _)) if name == UNLOGGED => details.is_unlogged = true,
+                Some((name, value)) if is_of_tables(&name) => {
+                    Options::Set(vec![(name, value)]).apply(&mut details.options);
+                }
+                _ => return true,
+            }
+            false
+        });
+    }
+    details
+}
+
+/// Keeps what [`take`] found with a new table, from the cluster version on that can store it.
+pub(crate) fn store(session: &SessionState, details: Details, table: &mut NewTable) -> Result<()> {
+    let topology = session.config().get_extension::<Topology>();
+    if details == Details::default() || topology.is_none_or(|own| own.state.cluster_version() < ClusterVersion::V4) {
+        return Ok(());
+    }
+    let declared = table.params.get(CONSTRAINTS).map(|json| serde_json::from_str::<Constraints>(json)).transpose();
+    let mut constraints = declared.map_err(|error| Error::internal(error.to_string()))?.unwrap_or_default();
+    constraints.edit_details(|stored| *stored = details)?;
+    constraints.store(&mut table.params)
+}
