@@ -239,9 +239,9 @@ impl Engine {
 
     /// What a request's user and session change about the meaning of a statement.
     pub(crate) fn scope_of(&self, request: &RequestContext) -> Scope {
-        let RequestContext { principal, settings, session, .. } = request;
+        let RequestContext { settings, session, .. } = request;
         Scope {
-            user: principal.name().to_owned(),
+            user: request.current_user().to_owned(),
             search_path: settings.search_path.clone(),
             temporary: session.as_ref().and_then(|session| self.temporary.of(session)),
             time_zone: settings.time_zone.as_deref().map(Arc::from),
@@ -357,6 +357,7 @@ impl StatementContext {
     pub(crate) fn settings(&self) -> Settings {
         let (mut settings, default) = (self.request.settings.clone(), self.default_isolation());
         settings.isolation = Some(default);
+        settings.session_authorization = Some(self.request.session_user().to_owned());
         settings.transaction_read_only = self.within.as_ref().and_then(|transaction| transaction.read_only());
         settings.transaction_isolation = self.within.as_ref().map(|transaction| transaction.isolation(default));
         settings
@@ -454,8 +455,9 @@ impl StatementContext {
     }
 
     pub(crate) fn file_guard(&self) -> FileGuard {
-        let principal = self.request.principal.clone();
-        FileGuard { local_files: self.local_files.clone(), node: self.node.clone(), principal }
+        let mut request = RequestContext::default();
+        (request.principal, request.settings) = (self.request.principal.clone(), self.request.settings.clone());
+        FileGuard { local_files: self.local_files.clone(), node: self.node.clone(), request: Box::new(request) }
     }
 
     /// Comes before a transaction may take its snapshot.

@@ -2,20 +2,120 @@
 use std::collections::BTreeSet;
 
 use ancho_common::{
+    alter::visible,
     dialect::SqlDialect,
     error::{Error, Result},
     identity::Role,
     spec::settings::keeps_repeats,
 };
-use ancho_control::state::{Access, ClusterState, Privilege, TableName, functions::Signature};
-use ancho_frontend::request::Principal;
+use ancho_control::state::{Access, ClusterState, Owned, Privilege, TableName, functions::Signature};
+use ancho_frontend::request::{Principal, RequestContext};
 
-/// What a client may do in `state`.
-pub(crate) fn access_of(principal: &Principal, state: &ClusterState) -> Result<Access> {
+/// The role of this name, if it is read, write or admin.
+pub(crate) fn built_in_role(name: &str) -> Option<Role> {
+    match name {
+        "read" => Some(Role::Read),
+        "write" => Some(Role::Write),
+        "admin" => Some(Role::Admin),
+        _ => None,
+    }
+}
+
+/// What a client may do in `state`, whichever role its session has taken.
+pub(crate) fn login_access(principal: &Principal, state: &ClusterState) -> Result<Access> {
     match principal {
         Principal::User(user) => state.access(user),
         Principal::Local | Principal::Anonymous => Ok(Access::unrestricted()),
         other => Err(Error::permission_denied(format!("{} has no privileges", other.name()))),
+    }
+}
+
+/// What a request may do in `state`. Its role is checked each time: it may come from a cookie, or have been revoked.
+pub(crate) fn access_of(request: &RequestContext, state: &ClusterState) -> Result<Access> {
+    let mut access = login_access(&request.principal, state)?;
+    if request.session_user() != request.principal.name() {
+        access.require_role(Role::Admin, "SET SESSION AUTHORIZATION")?;
+        access = state.assume_role(access, request.session_user())?;
+    }
+    if request.current_user() != request.session_user() {
+        access = state.assume_role(access, request.current_user())?;
+    }
+    Ok(access)
+}
+
+/// Whether a request may lack a privilege: it is authenticated, or has taken a role.
+pub(crate) fn is_restricted(request: &RequestContext) -> bool {
+    let own = request.principal.name();
+    !matches!(request.principal, Principal::Local | Principal::Anonymous)
+        || request.session_user() != own
+        || request.current_user() != own
+}
+
+/// The columns that a statement sets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Written {
+    All,
+    /// So many from the start.
+    First(usize),
+    /// In any case. A name that is no column needs the privilege on the whole table.
+    Named(Vec<String>),
+}
+
+/// The names by which a statement may read the table that it writes, in lower case.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Mentions {
+    pub(crate) names: BTreeSet<String>,
+    /// What stood before a dot, and was taken for the table.
+    pub(crate) qualifiers: BTreeSet<String>,
+    /// The table's name and aliases, which stand for a whole row unless a column is called so.
+    pub(crate) rows: BTreeSet<String>,
+    /// It has a wildcard.
+    pub(crate) is_whole: bool,
+}
+
+/// The names of the columns of a table that statements can name.
+fn column_names(state: &ClusterState, name: &TableName) -> Vec<String> {
+    let Some(columns) = state.columns_of(name).map(|columns| visible(columns)) else { return Vec::new() };
+    columns.fields().iter().map(|field| field.name().clone()).collect()
+}
+
+impl Written {
+    fn check(&self, privilege: Privilege, name: &TableName, access: &Access, state: &ClusterState) -> Result<()> {
+        access.require_any_column(privilege, name)?;
+        let all = column_names(state, name);
+        let require = |column: &String| access.require_column(privilege, name, column);
+        match self {
+            Self::All => all.iter().try_for_each(require),
+            Self::First(count) => {
+                // Values may be given without the generated columns.
+                let generated = state.table(name).map(|table| table.generation()).transpose()?;
+                let is_given = |column: &&String| generated.as_ref().is_none_or(|own| !own.expressions.contains_key(*column));
+                all.iter().filter(is_given).take(*count).try_for_each(require)
+            }
+            Self::Named(names) => names.iter().try_for_each(|written| {
+                let mut columns = all.iter().filter(|column| column.to_lowercase() == written.to_lowercase()).peekable();
+                if columns.peek().is_none() { access.require(privilege, name) } else { columns.try_for_each(require) }
+            }),
+        }
+    }
+}
+
+impl Mentions {
+    fn check(&self, name: &TableName, access: &Access, state: &ClusterState) -> Result<()> {
+        if access.holds(Privilege::Select, name) {
+            return Ok(());
+        }
+        let all = column_names(state, name);
+        let is_column = |word: &String| all.iter().any(|column| column.to_lowercase() == *word);
+        let is_whole = self.is_whole || self.rows.intersection(&self.names).any(|row| !is_column(row));
+        for column in &all {
+            let lower = column.to_lowercase();
+            if is_whole || self.names.contains(&lower) || self.qualifiers.contains(&lower) {
+                access.require_any_column(Privilege::Select, name)?;
+                access.require_column(Privilege::Select, name, column)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -24,18 +124,30 @@ pub(crate) fn access_of(principal: &Principal, state: &ClusterState) -> Result<A
 pub(crate) enum Need {
     /// A role, for what is named.
     Role(Role, &'static str),
-    /// A privilege on a table or view.
+    /// A privilege on all of a table or view.
     Table(Privilege, TableName),
+    /// `SELECT` on a column of a table or view. The binder checks those that are used.
+    Read(TableName),
+    /// `INSERT` or `UPDATE` on these columns.
+    Write(Privilege, TableName, Written),
+    /// To own what privileges are granted on.
+    Grantor(Owned),
+    /// To grant and revoke a role.
+    RoleAdmin(String),
+    /// A privilege on all of a table or view, to see all of its definition.
+    WholeDefinition(TableName),
     /// A privilege on all of a schema.
     Schema(Privilege, String),
     /// Any privilege on a table or view, to see its definition.
     Definition(TableName),
-    /// `SELECT` on a table if one of the names is that of a column of it.
-    Columns(TableName, BTreeSet<String>),
+    /// `SELECT` on the columns that a write reads from its table.
+    Columns(TableName, Mentions),
     /// `UPDATE` on a table if a row that is added to it replaces the stored one of its key.
     Upsert(TableName),
     /// To create a table or view of this name.
     Create(TableName),
+    /// The role write, or to own the schema.
+    DropSchema(String),
     /// To replace or drop a function, if it exists.
     Function(Signature),
 }
@@ -46,7 +158,22 @@ impl Need {
     pub(crate) fn check(&self, access: &Access, state: &ClusterState, dialect: SqlDialect) -> Result<()> {
         match self {
             Self::Role(role, what) => access.require_role(*role, what),
-            Self::Table(Privilege::Select, name) | Self::Definition(name) if !state.has_relation(name) => Ok(()),
+            Self::Table(Privilege::Select, name) | Self::Read(name) | Self::Definition(name) | Self::WholeDefinition(name) if !state.has_relation(name) => Ok(()),
+            Self::Read(name) => state.check_read_some(access, name),
+            Self::Write(privilege, name, columns) => Self::Table(*privilege, name.clone())
+                .check(access, state, dialect)
+                .or_else(|_| columns.check(*privilege, name, access, state)),
+            // What the role write has created may show any table.
+            Self::Grantor(Owned::Table(name)) if access.is_assigned_owner(name) => Ok(()),
+            Self::Grantor(object) => {
+                let is_owner = !matches!(object, Owned::Table(_)) && state.is_owner(access, object);
+                access.unless(is_owner || access.has_role(Role::Admin), || format!("the role admin, or to own {object}"))
+            }
+            Self::RoleAdmin(role) => access
+                .unless(state.may_grant_role(access, role), || format!("the role admin, or ADMIN OPTION on role {role}")),
+            Self::WholeDefinition(name) => {
+                access.unless(access.sees_all_columns(name), || format!("a privilege on table {name}"))
+            }
             Self::Table(Privilege::Select, name) => state.check_read(access, name),
             // For `DROP … IF EXISTS` and `CREATE OR REPLACE` of what the user is about to create.
             Self::Table(_, name)
@@ -62,13 +189,7 @@ impl Need {
             Self::Schema(privilege, schema) => access.unless(access.holds_on_schema(*privilege, schema), || {
                 format!("{} on schema {schema}", privilege.name())
             }),
-            Self::Columns(name, mentioned) => {
-                let mut columns = state.table(name).into_iter().flat_map(|table| table.schema.0.fields().iter());
-                match columns.any(|column| mentioned.contains(&column.name().to_lowercase())) {
-                    true => access.require(Privilege::Select, name),
-                    false => Ok(()),
-                }
-            }
+            Self::Columns(name, mentions) => mentions.check(name, access, state),
             Self::Upsert(name) => match state.table(name) {
                 // A duplicate key is an error there, but a source may hold a row that the table lacks.
                 Some(table) if dialect.is_postgresql() && !table.writes().reach_source() => Ok(()),
@@ -78,6 +199,8 @@ impl Need {
                 }
                 _ => Ok(()),
             },
+            Self::DropSchema(name) if access.owns_object(&Owned::Schema(name.clone())) => Ok(()),
+            Self::DropSchema(_) => access.require_role(Role::Write, "DROP SCHEMA"),
             Self::Function(signature) => {
                 let is_allowed = state.function(signature).is_none_or(|function| access.may_drop_function(function));
                 let name = &signature.name;

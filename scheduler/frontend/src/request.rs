@@ -36,7 +36,7 @@ pub enum Principal {
 }
 
 impl Principal {
-    /// The name that `current_user` returns, and that owns handles, sessions and queries.
+    /// The name of who has logged in, which owns handles, sessions and queries.
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
@@ -51,7 +51,7 @@ impl Principal {
     pub fn owner(&self) -> &str {
         match self {
             Self::Local | Self::Anonymous => "",
-            Self::User(user) => &user.id,
+            Self::User(user) => user.stable_id(),
         }
     }
 
@@ -138,6 +138,20 @@ impl RequestContext {
             ..Self::default()
         };
         Ok((context, lease))
+    }
+
+    /// The user who has logged in, or the one of `SET SESSION AUTHORIZATION`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn session_user(&self) -> &str {
+        self.settings.session_authorization.as_deref().unwrap_or(self.principal.name())
+    }
+
+    /// The role of `SET ROLE`, or else the session's user.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn current_user(&self) -> &str {
+        self.settings.role.as_deref().unwrap_or(self.session_user())
     }
 
     /// The same with the session's settings as they are now, for the next statement of a request that has several.

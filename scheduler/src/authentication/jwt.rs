@@ -1,18 +1,21 @@
 //! Verifies the JWTs of an identity provider.
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
-    identity::{Credential, Identity, Role},
+    identity::{Credential, Identity, JWT_PREFIX, Role},
 };
+use ancho_control::state::MAX_USER_NAME_BYTES;
 use jsonwebtoken::{Algorithm, Validation, errors::ErrorKind as JwtError};
 use serde_json::Value;
 
 use super::{jwks::Jwks, options::JwtOptions, tokens};
+use crate::permit::built_in_role;
 
 /// Seconds by which the provider's clock may differ.
 const LEEWAY: u64 = 30;
 const MAX_SUBJECT_BYTES: usize = 255;
+const MAX_CLAIMED_ROLES: usize = 1000;
 
 pub(super) struct JwtVerifier {
     options: JwtOptions,
@@ -59,23 +62,28 @@ impl JwtVerifier {
     fn identity(&self, claims: &Value) -> Result<Identity> {
         let is_usable = |sub: &&str| (1..=MAX_SUBJECT_BYTES).contains(&sub.len()) && !sub.contains(char::is_control);
         let subject = claims["sub"].as_str().filter(is_usable).ok_or_else(|| rejected("has no usable subject"))?;
-        let name = format!("jwt:{subject}");
-        let role = role(claims, &self.options.role_claim);
-        Ok(Identity { id: name.clone(), name, role, credential: Credential::External })
+        let name = format!("{JWT_PREFIX}{subject}");
+        let claim = &self.options.role_claim;
+        let is_group = |name: &&str| built_in_role(name).is_none() && name.len() <= MAX_USER_NAME_BYTES;
+        let groups: BTreeSet<&str> = claimed(claims, claim).filter(is_group).collect();
+        if groups.len() > MAX_CLAIMED_ROLES {
+            return Err(rejected(&format!("names more than {MAX_CLAIMED_ROLES} roles")));
+        }
+        let user = Identity { id: name.clone(), name, role: role(claims, claim), credential: Credential::External };
+        Ok(user.claiming(groups))
     }
 }
 
-/// The highest role that a claim names. Its name may be a URL with dots, or a path through nested objects.
+/// The names in a claim. Its name may be a URL with dots, or a path through nested objects.
+fn claimed<'a>(claims: &'a Value, claim: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    let value = claims.get(claim).or_else(|| claim.split('.').try_fold(claims, |object, key| object.get(key)));
+    let values = value.into_iter().flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
+    values.filter_map(Value::as_str)
+}
+
+/// The highest of read, write and admin that a claim names.
 fn role(claims: &Value, claim: &str) -> Option<Role> {
-    let value = claims.get(claim).or_else(|| claim.split('.').try_fold(claims, |object, key| object.get(key)))?;
-    let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-    let roles = values.iter().filter_map(|value| match value.as_str()? {
-        "read" => Some(Role::Read),
-        "write" => Some(Role::Write),
-        "admin" => Some(Role::Admin),
-        _ => None,
-    });
-    roles.max()
+    claimed(claims, claim).filter_map(built_in_role).max()
 }
 
 fn rejected(why: &str) -> Error {

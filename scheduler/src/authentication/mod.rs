@@ -223,7 +223,7 @@ impl Authentication {
         if name == ADMIN {
             return self.admin_password.is_some().then(|| admin(credential));
         }
-        state.user(name).map(|user| Identity {
+        state.user(name).filter(|_| state.role_attributes(name).can_login).map(|user| Identity {
             name: name.to_owned(),
             role: user.role,
             id: user.id.clone(),
@@ -283,7 +283,7 @@ impl Authentication {
     }
 
     async fn check_role(&self, user: &Identity, role: Role, route: &str, peer: Option<SocketAddr>) -> Result<()> {
-        if user.role >= Some(role) || self.newest_state().await?.current_role(user)? >= Some(role) {
+        if user.role >= Some(role) || self.newest_state().await?.access(user)?.has_role(role) {
             return Ok(());
         }
         let role = format!("{role:?}").to_lowercase();
@@ -359,7 +359,7 @@ fn admin(credential: Credential) -> Identity {
 
 /// The user of this name with the hash of their password, if they have one.
 fn password_user(state: &ClusterState, name: &str) -> Option<(Identity, Secret)> {
-    let user = state.user(name)?;
+    let user = state.user(name).filter(|_| state.role_attributes(name).can_login)?;
     let credential = Credential::Password { version: user.password_version };
     let identity = Identity { name: name.to_owned(), role: user.role, id: user.id.clone(), credential };
     Some((identity, user.password_hash.clone()?))

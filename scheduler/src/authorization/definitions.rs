@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use ancho_common::{
     error::Result,
     identity::Role,
+    release::ClusterVersion,
     snapshot::{SnapshotLocation, address::Address},
     spec::{ClusterSpec, settings::snapshot_location, source::Location},
     table_options::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, cold::names_store},
 };
-use ancho_control::state::{Command, NewTable, ObjectChange, TableName};
+use ancho_control::state::{Command, NewTable, ObjectChange, Privilege, TableName};
 use futures::FutureExt;
 
 use crate::{
@@ -67,8 +68,8 @@ impl StatementContext {
         }
     }
 
-    /// Checks the table options that a command sets. If it creates something for a user whose role does not cover
-    /// that, returns the user and the name.
+    /// Checks the table options that a command sets. If it creates something that gets an owner,
+    /// returns the owner and the name.
     pub(crate) async fn check_definition(&self, command: &Command) -> Result<Option<(String, TableName)>> {
         let created = match command {
             Command::CreateTable(table) => {
@@ -104,8 +105,21 @@ impl StatementContext {
         TableLoad::begin_for(self.node(), table, self.load_renewal(), owner).await
     }
 
+    /// Who owns what the statement creates. Before cluster version 4, only users without the role write did.
     pub(crate) fn owner_of(&self, created: &TableName) -> Result<Option<String>> {
-        let access = self.access(&self.node().state())?;
-        Ok((!access.has_role(Role::Write) && !created.is_temporary()).then(|| access.user().to_owned()))
+        let state = self.local_state();
+        let access = self.access(&state)?;
+        let user = access.user();
+        let is_recorded = match state.cluster_version() >= ClusterVersion::V4 {
+            true => !access.has_role(Role::Admin) || state.user(user).is_some(),
+            false => !access.has_role(Role::Write),
+        };
+        if !is_recorded || created.is_temporary() {
+            return Ok(None);
+        }
+        // A view reads with its owner's privileges, and the state does not know the claims of a JWT.
+        let may_create = |name: &&str| state.access_of(name).holds_on_schema(Privilege::Create, &created.schema);
+        let mut candidates = [user].into_iter().chain(access.claimed_roles().iter().map(String::as_str));
+        Ok(Some(candidates.find(may_create).unwrap_or(user).to_owned()))
     }
 }

@@ -2,12 +2,14 @@
 //!
 //! * `statements` – what each kind of statement needs
 //! * [`actions`] – the role that each admin action needs
+//! * `columns` – the columns that a write sets and reads
 //! * `definitions` – locations in specs and table options; the owners of new tables
 //!
 //! Queries and DML are checked by each attempt, on the state that it reads anyway. So a `REVOKE` holds on every
 //! scheduler once it is acknowledged, at no extra round trip. Other statements read the state first. Below this, the
 //! planner's guard keeps unreadable tables out of plans, and `files` checks paths and URLs.
 pub(crate) mod actions;
+mod columns;
 mod definitions;
 mod statements;
 
@@ -18,20 +20,34 @@ use ancho_common::{
     identity::Role,
 };
 use ancho_control::state::{Access, ClusterState, Privilege, TableName};
-use ancho_frontend::request::{Principal, RequestContext};
+use ancho_frontend::request::RequestContext;
 use ancho_planner::catalog::guard::{Guard, WITHHELD_CAUSE};
 use datafusion::execution::SessionState;
 
 use crate::{
     context::StatementContext,
-    permit::{Need, Permit, access_of},
+    permit::{Need, Permit, Written, access_of, is_restricted, login_access},
     statements::statement::Statement,
 };
 
 impl StatementContext {
     /// What the request's user may do in `state`.
     pub(crate) fn access(&self, state: &ClusterState) -> Result<Access> {
-        access_of(&self.request.principal, state)
+        access_of(&self.request, state)
+    }
+
+    /// What the user who has logged in may do, whichever role the session has taken.
+    pub(crate) fn login_access(&self, state: &ClusterState) -> Result<Access> {
+        login_access(&self.request.principal, state)
+    }
+
+    /// This scheduler's state, with the roles and grants that the transaction has made.
+    pub(crate) fn local_state(&self) -> Arc<ClusterState> {
+        let newest = self.node().state();
+        match self.transaction().filter(|transaction| transaction.is_defining()) {
+            Some(transaction) => transaction.sees(&newest),
+            None => newest,
+        }
     }
 
     /// What a statement needs, for a template that is checked on each state that it runs on.
@@ -41,14 +57,14 @@ impl StatementContext {
 
     /// Whether a request's user has all of `needs`. Refusing and auditing are left to the ordinary path.
     pub(crate) fn permits(request: &RequestContext, needs: &[Need], state: &ClusterState) -> bool {
-        matches!(request.principal, Principal::Local | Principal::Anonymous)
-            || access_of(&request.principal, state).is_ok_and(|access| {
+        !is_restricted(request)
+            || access_of(request, state).is_ok_and(|access| {
                 needs.iter().all(|need| need.check(&access, state, request.settings.dialect()).is_ok())
             })
     }
 
     pub(crate) fn is_admin(&self) -> bool {
-        !self.is_authenticated() || self.access(&self.node().state()).is_ok_and(|access| access.has_role(Role::Admin))
+        !self.is_authenticated() || self.access(&self.local_state()).is_ok_and(|access| access.has_role(Role::Admin))
     }
 
     /// The part of a state that listings may show the user.
@@ -57,8 +73,9 @@ impl StatementContext {
         Ok(if access.has_role(Role::Read) { state } else { Arc::new(state.visible_to(&access)) })
     }
 
-    fn is_authenticated(&self) -> bool {
-        !matches!(self.request.principal, Principal::Local | Principal::Anonymous)
+    /// Also true without authentication once the session has taken a role.
+    pub(crate) fn is_authenticated(&self) -> bool {
+        is_restricted(&self.request)
     }
 
     /// A state with every acknowledged change of the user's privileges, also inside a transaction.
@@ -76,7 +93,7 @@ impl StatementContext {
     /// `PermissionDenied`, naming what the user lacks; `Unauthenticated` if the user is gone.
     pub(crate) fn authorize(&self, statement: &Statement, state: &ClusterState) -> Result<()> {
         if let Statement::User(statement) = statement {
-            return statement.authorize(&self.request.principal, state);
+            return statement.authorize_request(&self.request, state);
         }
         self.check(&statements::needs(statement, state)?, state)
     }
@@ -111,13 +128,13 @@ impl StatementContext {
         if !self.is_authenticated() {
             return Ok(());
         }
-        let needs: Vec<_> = reads.iter().map(|name| Need::Table(Privilege::Select, name.clone())).collect();
+        let needs: Vec<_> = reads.iter().map(|name| Need::Read(name.clone())).collect();
         self.check(&needs, state)
     }
 
     /// Authorizes bulk ingestion into a table that exists in `state`.
-    pub(crate) fn admit_append(&self, name: &TableName, state: &ClusterState) -> Result<()> {
-        self.check(&statements::to_append(name), state)
+    pub(crate) fn admit_append(&self, name: &TableName, columns: Written, state: &ClusterState) -> Result<()> {
+        self.check(&statements::to_append(name, columns), state)
     }
 
     /// Authorizes change events for a `cdc:` dataset, and audits a denial.
@@ -158,7 +175,7 @@ impl StatementContext {
             }
             _ => return error,
         };
-        if self.check(&[Need::Table(Privilege::Select, table.clone())], &self.node().state()).is_err() {
+        if self.check(&[Need::Table(Privilege::Select, table.clone())], &self.local_state()).is_err() {
             error.message = message;
         }
         error

@@ -1,10 +1,9 @@
 //! What each kind of statement needs. The matches have no wildcard, so a new kind does not compile without a rule.
-use std::{collections::BTreeSet, ops::ControlFlow};
+use std::collections::BTreeSet;
 
 use ancho_common::{
     error::{Error, Result},
     identity::Role,
-    walk::walk_expressions,
 };
 use ancho_control::state::{ClusterState, CommentTarget, ObjectChange, Privilege, TableName, is_internal_schema};
 use ancho_planner::catalog::{
@@ -12,7 +11,7 @@ use ancho_planner::catalog::{
 };
 use datafusion::{
     logical_expr::sqlparser::ast::{
-        CreateTable, CreateTableLikeKind, Expr, Insert, MergeAction, ObjectName, Query, ShowCreateObject,
+        CreateTable, CreateTableLikeKind, Insert, MergeAction, ObjectName, Query, ShowCreateObject,
         Statement as Sql, TableObject,
     },
     sql::{
@@ -20,14 +19,16 @@ use datafusion::{
     },
 };
 
+use super::columns;
 use crate::{
-    permit::Need,
+    permit::{Need, Written},
     statements::{
         catalog::CatalogStatement,
         dml::{Change, insert::updates_rows},
         functions::FunctionStatement,
         indexes::IndexStatement,
         materialized::Materialized,
+        roles::RoleStatement,
         statement::Statement,
         workload_classes,
     },
@@ -44,7 +45,7 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::Change(change) => of_change(change)?,
         Statement::CreateTable(create) => of_create_table(create)?,
         Statement::Copy(copy) => match copy.loaded_table() {
-            Some(name) => to_append(&object_name(name)?),
+            Some(name) => to_append(&object_name(name)?, copy.loaded_columns()),
             // That role reads every table.
             None => vec![Need::Role(Role::Write, "COPY … TO")],
         },
@@ -65,7 +66,8 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::Snapshot(statement) => statement.needs(of_catalog)?,
         Statement::Catalog(statement) => of_catalog(statement)?,
         Statement::Function(statement) => of_function(statement, state),
-        Statement::Grant(statement) => vec![Need::Role(Role::Admin, statement.name())],
+        Statement::Grant(statement) => statement.needs(state)?,
+        Statement::Role(statement) => statement.needs(),
         Statement::Workload(_) => vec![Need::Role(Role::Admin, workload_classes::NAME)],
         // `UserStatement::authorize` has their rules; here they stand only inside another statement.
         Statement::User(statement) => vec![Need::Role(Role::Admin, statement.name())],
@@ -103,7 +105,8 @@ pub(super) fn event(statement: &Statement) -> Option<&'static str> {
         Statement::DiscardPending(_) | Statement::Function(_) => Some(DDL),
         Statement::Snapshot(statement) => Some(if statement.is_ddl() { DDL } else { "snapshot" }),
         Statement::Grant(_) => Some("grant"),
-        Statement::User(_) => Some("user"),
+        Statement::Role(statement) if matches!(**statement, RoleStatement::Owner(_)) => Some(DDL),
+        Statement::User(_) | Statement::Role(_) => Some("user"),
         Statement::Workload(_) => Some("workload_class"),
         Statement::Kill(_) => Some("kill"),
     }
@@ -136,8 +139,8 @@ pub(super) fn to_create(name: &TableName, may_replace: bool) -> Vec<Need> {
     [Need::Create(name.clone())].into_iter().chain(replace).collect()
 }
 
-pub(super) fn to_append(name: &TableName) -> Vec<Need> {
-    vec![Need::Table(Privilege::Insert, name.clone()), Need::Upsert(name.clone())]
+pub(super) fn to_append(name: &TableName, columns: Written) -> Vec<Need> {
+    vec![Need::Write(Privilege::Insert, name.clone(), columns), Need::Upsert(name.clone())]
 }
 
 /// In another schema a table comes under that schema's grants, so moving it needs every privilege.
@@ -175,7 +178,7 @@ fn to_read(name: TableName) -> Need {
     }
     match is_internal_schema(&name.schema) {
         true => Need::Role(Role::Read, "internal schemas"),
-        false => Need::Table(Privilege::Select, name),
+        false => Need::Read(name),
     }
 }
 
@@ -197,7 +200,7 @@ fn of_query(statement: &DfStatement) -> Result<Vec<Need>> {
     match sql.as_ref() {
         // Every user may call every function.
         Sql::ShowCreate { obj_type: ShowCreateObject::Function, .. } => Ok(Vec::new()),
-        Sql::ShowCreate { obj_name, .. } => Ok(vec![Need::Definition(object_name(obj_name)?)]),
+        Sql::ShowCreate { obj_name, .. } => Ok(vec![Need::WholeDefinition(object_name(obj_name)?)]),
         Sql::ExplainTable { .. } | Sql::ShowColumns { .. } => {
             Ok(references(statement)?.into_iter().map(Need::Definition).collect())
         }
@@ -218,19 +221,18 @@ fn inserted(statement: &DfStatement) -> Result<(&Insert, TableName)> {
 fn of_insert(statement: &DfStatement) -> Result<Vec<Need>> {
     let (insert, name) = inserted(statement)?;
     let updates = updates_rows(insert);
-    let privileges = [
-        (true, Privilege::Insert),
-        (insert.overwrite, Privilege::Delete),
-        (updates, Privilege::Update),
-        (insert.returning.is_some() || (updates && insert.on.is_some()), Privilege::Select),
-    ];
     let mut names = BTreeSet::from([name.clone()]);
     if let TableObject::TableName(written) = &insert.table {
         names.insert(object_name(written)?);
     }
     let mut needs = Vec::new();
-    for (_, privilege) in privileges.into_iter().filter(|(is_needed, _)| *is_needed) {
-        needs.extend(names.iter().map(|name| Need::Table(privilege, name.clone())));
+    for name in &names {
+        needs.push(Need::Write(Privilege::Insert, name.clone(), columns::inserted(insert)));
+        needs.extend(insert.overwrite.then(|| Need::Table(Privilege::Delete, name.clone())));
+        needs.extend(updates.then(|| Need::Write(Privilege::Update, name.clone(), columns::upserted(insert))));
+        if insert.returning.is_some() || (updates && insert.on.is_some()) {
+            needs.extend([Need::Read(name.clone()), Need::Columns(name.clone(), columns::read_by_insert(insert, name))]);
+        }
     }
     // The other forms say what becomes of stored rows, and need the privilege for that.
     if insert.on.is_none() && insert.or.is_none() && !insert.ignore && !insert.overwrite {
@@ -246,39 +248,29 @@ fn of_change(change: &Change) -> Result<Vec<Need>> {
     }
     let name = change.table()?;
     let Some(sql) = change.statement() else { return Ok(vec![Need::Table(Privilege::Delete, name)]) };
-    let returns = |has_returning: bool| has_returning.then_some(Privilege::Select);
-    let privileges: Vec<Privilege> = match &sql {
-        Sql::Delete(delete) => [Privilege::Delete].into_iter().chain(returns(delete.returning.is_some())).collect(),
-        Sql::Update(update) => [Privilege::Update].into_iter().chain(returns(update.returning.is_some())).collect(),
+    let returns = |has_returning: bool| has_returning.then(|| Need::Read(name.clone()));
+    let delete = || Need::Table(Privilege::Delete, name.clone());
+    let write = |privilege, columns| Need::Write(privilege, name.clone(), columns);
+    let mut needs: Vec<Need> = match &sql {
+        Sql::Delete(own) => [delete()].into_iter().chain(returns(own.returning.is_some())).collect(),
+        Sql::Update(update) => {
+            let set = write(Privilege::Update, columns::assigned(&update.assignments));
+            [set].into_iter().chain(returns(update.returning.is_some())).collect()
+        }
         Sql::Merge(merge) => {
-            let actions = merge.clauses.iter().map(|clause| match clause.action {
-                MergeAction::Insert(_) => Privilege::Insert,
-                MergeAction::Update(_) => Privilege::Update,
-                MergeAction::Delete { .. } => Privilege::Delete,
+            let actions = merge.clauses.iter().map(|clause| match &clause.action {
+                MergeAction::Insert(insert) => write(Privilege::Insert, columns::merged(insert)),
+                MergeAction::Update(update) => write(Privilege::Update, columns::assigned(&update.assignments)),
+                MergeAction::Delete { .. } => delete(),
             });
-            actions.chain([Privilege::Select]).collect()
+            actions.chain(returns(true)).collect()
         }
-        _ => Privilege::OF_TABLES.to_vec(),
+        _ => Privilege::OF_TABLES.map(|privilege| Need::Table(privilege, name.clone())).into(),
     };
-    let mut needs: Vec<Need> = privileges.into_iter().map(|privilege| Need::Table(privilege, name.clone())).collect();
-    let sql = change.with_definitions(sql)?;
-    needs.push(Need::Columns(name.clone(), identifiers(&sql)));
-    needs.extend(reads(&statement_of(sql), Some(&name))?);
+    let whole = change.with_definitions(sql.clone())?;
+    needs.push(Need::Columns(name.clone(), columns::read_by_change(&sql, &whole, &name)));
+    needs.extend(reads(&statement_of(whole), Some(&name))?);
     Ok(needs)
-}
-
-/// Every name in an expression that may be a column, in lower case.
-fn identifiers(sql: &Sql) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
-    let _: ControlFlow<()> = walk_expressions(sql, |expr| {
-        match expr {
-            Expr::Identifier(name) => found.extend([name.value.to_lowercase()]),
-            Expr::CompoundIdentifier(parts) => found.extend(parts.iter().map(|part| part.value.to_lowercase())),
-            _ => {}
-        }
-        ControlFlow::Continue(())
-    });
-    found
 }
 
 fn of_create_table(create: &CreateTable) -> Result<Vec<Need>> {
@@ -320,9 +312,8 @@ fn of_catalog(statement: &CatalogStatement) -> Result<Vec<Need>> {
         CatalogStatement::DropTables { names, .. }
         | CatalogStatement::Materialized(Materialized::Drop { names, .. }) => to_drop(names),
         CatalogStatement::Change(change) => match change.as_ref() {
-            ObjectChange::CreateSchema { .. } | ObjectChange::DropSchemas { .. } => {
-                vec![Need::Role(Role::Write, statement.name())]
-            }
+            ObjectChange::CreateSchema { .. } => vec![Need::Role(Role::Write, statement.name())],
+            ObjectChange::DropSchemas { names, .. } => names.iter().cloned().map(Need::DropSchema).collect(),
             ObjectChange::DropViews { names, .. } => to_drop(names),
             ObjectChange::RenameView { name, to, .. } => to_rename(name, to),
             ObjectChange::Comment { target, .. } => vec![match target {

@@ -12,7 +12,7 @@ use ancho_common::{
 };
 use ancho_connectors::{Columns, connector_for, file::Listing};
 use ancho_control::raft::RaftNode;
-use ancho_frontend::request::Principal;
+use ancho_frontend::request::RequestContext;
 use datafusion::{catalog::TableProvider, execution::SessionState};
 
 use super::{
@@ -26,7 +26,8 @@ use crate::permit::access_of;
 pub(crate) struct FileGuard {
     pub(crate) local_files: LocalFiles,
     pub(crate) node: RaftNode,
-    pub(crate) principal: Principal,
+    /// Only its user and settings.
+    pub(crate) request: Box<RequestContext>,
 }
 
 /// Files that may be read.
@@ -57,7 +58,7 @@ impl FileGuard {
             return Ok(Readable { source, checked: None });
         };
         let state = self.node.state();
-        state.check_read_files(&access_of(&self.principal, &state)?, what)?;
+        state.check_read_files(&access_of(&self.request, &state)?, what)?;
         let listing = Box::pin(Listing::of(source)).await;
         let listed: Option<Vec<PathBuf>> = listing.as_ref().ok().map(paths_of);
         let is_stored = move |stored: &mut StoredFiles| {
@@ -80,7 +81,7 @@ impl FileGuard {
 
     /// Checks a location. Returns its path unless the user is an admin: others can name only local files.
     async fn confined(&self, what: &str, location: &Location) -> Result<Option<String>> {
-        let is_admin = access_of(&self.principal, &self.node.state())?.has_role(Role::Admin);
+        let is_admin = access_of(&self.request, &self.node.state())?.has_role(Role::Admin);
         self.local_files.check(is_admin, Use::Statement, what, location).await?;
         Ok((!is_admin).then(|| location.path().to_owned()))
     }

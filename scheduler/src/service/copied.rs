@@ -9,7 +9,7 @@ use ancho_frontend::service::CopiedTable;
 use ancho_planner::catalog::federation::writable;
 use arrow::datatypes::{Fields, Schema, SchemaRef};
 
-use crate::context::StatementContext;
+use crate::{context::StatementContext, permit::Written};
 
 impl StatementContext {
     /// A read is authorized by its query. `NotFound` for one of a view.
@@ -18,7 +18,8 @@ impl StatementContext {
         let name = self.named_table(&copied.name.iter().map(String::as_str).collect::<Vec<_>>(), &state);
         let table = if copied.is_written {
             let name = name?;
-            self.ingested(&name.to_string(), self.admit_append(&name, &state))?;
+            // The ingestion checks the columns that it gets.
+            self.ingested(&name.to_string(), self.admit_append(&name, Written::First(0), &state))?;
             writable(&state, &name)?
         } else {
             name.ok()

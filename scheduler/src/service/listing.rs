@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::error::Result;
-use ancho_control::state::Comments;
+use ancho_control::state::{Access, Comments, TableName};
 use ancho_frontend::service::{CatalogListing, TableInfo, TableType};
 use ancho_planner::catalog::{
     CATALOG, INFORMATION_SCHEMA, SYSTEM_SCHEMA,
@@ -41,11 +41,27 @@ impl StatementContext {
             tables.push(view(INFORMATION_SCHEMA, name, columns));
         }
         tables.retain(|table| is_listed(&access, &table.schema, &table.name));
+        for table in tables.iter_mut().filter(|table| ![SYSTEM_SCHEMA, INFORMATION_SCHEMA].contains(&table.schema.as_str())) {
+            hide_columns(table, &access);
+        }
         let schemas = state
             .schema_names()
             .filter(|name| scope.sees(name) && is_schema_listed(&access, name))
             .chain([SYSTEM_SCHEMA, INFORMATION_SCHEMA]);
         Ok(CatalogListing { schemas: schemas.map(|s| (CATALOG.into(), s.into())).collect(), tables })
+    }
+}
+
+/// Leaves out the columns on which the user has no privilege, and a key that has one.
+fn hide_columns(table: &mut TableInfo, access: &Access) {
+    let name = TableName { schema: table.schema.clone(), table: table.name.clone() };
+    if access.sees_all_columns(&name) {
+        return;
+    }
+    let shown = table.columns.fields().iter().filter(|field| access.sees_column(&name, field.name()));
+    table.columns = Arc::new(Schema::new(shown.cloned().collect::<Vec<_>>()));
+    if !table.primary_key.iter().all(|column| access.sees_column(&name, column)) {
+        table.primary_key.clear();
     }
 }
 

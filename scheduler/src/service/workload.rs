@@ -18,7 +18,7 @@ impl SchedulerSql {
         self.prepares.follow_cores(cores);
         let chosen = statement.request.settings.workload_class.take();
         // A user who is gone is refused when the statement is authorized.
-        let name = statement.access(&state).map_or_else(
+        let name = statement.login_access(&state).map_or_else(
             |_| DEFAULT_CLASS.to_owned(),
             |access| {
                 let own = state.workload_class_of(&access);
@@ -42,7 +42,7 @@ impl SchedulerSql {
 /// The session's compute group, if its user may choose it.
 fn chosen_group(statement: &StatementContext, state: &ClusterState) -> Option<String> {
     let chosen = statement.request.settings.compute_group.as_ref()?;
-    let Err(error) = state.check_compute_group(&statement.access(state).ok()?, chosen) else {
+    let Err(error) = state.check_compute_group(&statement.login_access(state).ok()?, chosen) else {
         return Some(chosen.clone());
     };
     statement.request.notices.warn(format!("{}; the statement runs where its workload class does", error.message));

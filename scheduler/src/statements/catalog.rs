@@ -69,7 +69,7 @@ impl CatalogStatement {
                 clone: None,
             } => ObjectChange::CreateSchema { name: schema_name(name)?, if_not_exists: *if_not_exists },
             Sql::CreateSchema { .. } => {
-                return Err(Error::unsupported("CREATE SCHEMA supports only a name; use GRANT for privileges"));
+                return Err(Error::unsupported("CREATE SCHEMA supports only a name and AUTHORIZATION; use GRANT for privileges"));
             }
             Sql::Drop { object_type, if_exists, names: written, cascade, restrict, purge, .. } => {
                 let behavior = match (cascade, restrict) {
@@ -217,7 +217,7 @@ pub(super) fn relation(name: &ObjectName, names: &Names<'_>) -> Result<TableName
     object_name(&name)
 }
 
-fn schema_name(name: &ObjectName) -> Result<String> {
+pub(super) fn schema_name(name: &ObjectName) -> Result<String> {
     let parts: Option<Vec<String>> = name.0.iter().map(|part| part.as_ident().map(folded)).collect();
     match parts.as_deref() {
         Some([catalog, _]) if catalog != CATALOG => Err(Error::not_found(format!("catalog {catalog} does not exist"))),

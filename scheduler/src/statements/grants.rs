@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 
 use ancho_common::{
     dialect::folded,
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Refinement, Result},
     identity::Role,
     release::ClusterVersion,
     sql_text::{Text, Verb},
@@ -11,11 +11,13 @@ use ancho_common::{
 use ancho_control::{
     raft::submit::propose,
     state::{
-        ClusterState, Command, EVERYONE, GrantChange, Privilege, Securable, Update, UserChange, definitions::Step,
+        ClusterState, Command, EVERYONE, GrantChange, Owned, Privilege, Securable, Update, UserChange,
+        column_grants::ColumnGrantChange, definitions::Step, roles::AccessChange,
     },
 };
+use ancho_frontend::{caller::Caller, request::RequestContext};
 use ancho_planner::catalog::{names::Names, object_name};
-use ancho_sql::parse::statement::after_keywords;
+use ancho_sql::parse::statement::{after_keywords, takes};
 use datafusion::logical_expr::sqlparser::{
     ast::ObjectName,
     keywords::Keyword,
@@ -23,25 +25,36 @@ use datafusion::logical_expr::sqlparser::{
     tokenizer::Token,
 };
 
-use crate::context::StatementContext;
+use super::roles::{
+    parse::{RoleSpec, role_spec},
+    resolved,
+};
+use crate::{
+    context::StatementContext,
+    permit::{Need, built_in_role},
+};
 
-const ROLES: [(&str, Role); 3] = [("read", Role::Read), ("write", Role::Write), ("admin", Role::Admin)];
+const OF_COLUMNS: [Privilege; 3] = [Privilege::Select, Privilege::Insert, Privilege::Update];
 
 /// A `GRANT` or `REVOKE`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GrantStatement {
     revoke: bool,
     what: Granted,
-    users: BTreeSet<String>,
+    users: Vec<RoleSpec>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Granted {
-    Role(Role),
+    /// With `admin_option`, `REVOKE` takes only that.
+    Roles { names: BTreeSet<String>, admin_option: bool },
     ReadFiles,
     /// `None` is `ALL PRIVILEGES`.
-    Privileges(Option<BTreeSet<Privilege>>, Objects),
+    Privileges(Option<BTreeSet<Privilege>>, Columns, Objects),
 }
+
+/// Privileges, each with a column.
+type Columns = BTreeSet<(Privilege, String)>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Objects {
@@ -54,40 +67,31 @@ enum Objects {
 impl GrantStatement {
     pub(super) fn of(text: &Text, session: &Names<'_>) -> Result<Self> {
         let mut statement = parsed(text, |parser| Self::read(parser, text.verb() == Verb::Revoke))?;
-        if let Granted::Privileges(_, Objects::Tables(tables)) = &mut statement.what {
+        if let Granted::Privileges(_, _, Objects::Tables(tables)) = &mut statement.what {
             tables.iter_mut().try_for_each(|name| session.existing(name))?;
         }
         Ok(statement)
     }
 
     fn read(parser: &mut Parser<'_>, revoke: bool) -> Result<Self, ParserError> {
-        let what = if parser.parse_keyword(Keyword::ALL) {
-            let _ = parser.parse_keyword(Keyword::PRIVILEGES);
-            Granted::Privileges(None, objects(parser)?)
-        } else if parser.parse_keywords(&[Keyword::READ, Keyword::FILES]) {
-            Granted::ReadFiles
-        } else {
-            let is_role = parser.parse_keyword(Keyword::ROLE);
-            let words = names(parser)?;
-            match ROLES.iter().find(|(name, _)| words == [*name]) {
-                Some((_, role)) if !parser.peek_keyword(Keyword::ON) => Granted::Role(*role),
-                _ if is_role || parser.peek_one_of_keywords(&[Keyword::TO, Keyword::FROM]).is_some() => {
-                    return Err(wrong("name one of the roles read, write and admin, or privileges followed by ON"));
-                }
-                _ if parser.peek_token().token == Token::LParen => {
-                    return Err(wrong("privileges on columns are not supported; grant SELECT on a view of them"));
-                }
-                _ => {
-                    let privileges = words.iter().map(|word| privilege(word)).collect::<Result<_, _>>()?;
-                    Granted::Privileges(Some(privileges), objects(parser)?)
-                }
-            }
-        };
+        const NO_GRANT_OPTION: &str = "GRANT OPTION is not supported; admins and owners grant privileges";
+        if revoke && takes(parser, "GRANT OPTION FOR") {
+            return Err(wrong(NO_GRANT_OPTION));
+        }
+        let only_option = revoke && takes(parser, "ADMIN OPTION FOR");
+        let mut what = granted(parser)?;
         parser.expect_keyword(if revoke { Keyword::FROM } else { Keyword::TO })?;
-        let _ = parser.parse_keyword(Keyword::USER);
-        let users = names(parser)?.into_iter().collect();
+        let users = parser.parse_comma_separated(grantee)?;
+        if only_option || (!revoke && takes(parser, "WITH ADMIN OPTION")) {
+            match &mut what {
+                Granted::Roles { names, admin_option } if names.iter().all(|name| built_in_role(name).is_none()) => {
+                    *admin_option = true;
+                }
+                _ => return Err(wrong("ADMIN OPTION is not supported for privileges, or for read, write and admin")),
+            }
+        }
         if parser.peek_keyword(Keyword::WITH) {
-            return Err(wrong("WITH GRANT OPTION and WITH ADMIN OPTION are not supported; admins grant"));
+            return Err(wrong(NO_GRANT_OPTION));
         }
         // Nothing depends on a grant, so both mean the same.
         let _ = revoke && parser.parse_one_of_keywords(&[Keyword::CASCADE, Keyword::RESTRICT]).is_some();
@@ -100,59 +104,145 @@ impl GrantStatement {
         if self.revoke { "REVOKE" } else { "GRANT" }
     }
 
-    pub(super) async fn run(&self, engine: &StatementContext) -> Result<u64> {
-        let state = engine.state().await?;
+    pub(crate) fn needs(&self, state: &ClusterState) -> Result<Vec<Need>> {
+        let admin = || Need::Role(Role::Admin, self.name());
+        if state.cluster_version() < ClusterVersion::V4 {
+            return Ok(vec![admin()]);
+        }
+        Ok(match &self.what {
+            Granted::Roles { names, .. } => {
+                let need = |name: &String| built_in_role(name).map_or_else(|| Need::RoleAdmin(name.clone()), |_| admin());
+                names.iter().map(need).collect()
+            }
+            Granted::Privileges(_, _, Objects::Tables(names)) => {
+                let need = |name: &ObjectName| object_name(name).map(|name| Need::Grantor(Owned::Table(name)));
+                names.iter().map(need).collect::<Result<_>>()?
+            }
+            // The other privileges on a schema would open the tables of other owners.
+            Granted::Privileges(Some(named), _, Objects::Schemas(names))
+                if named.iter().all(|privilege| Privilege::OF_SCHEMAS.contains(privilege)) =>
+            {
+                names.iter().map(|name| Need::Grantor(Owned::Schema(name.clone()))).collect()
+            }
+            Granted::Privileges(..) | Granted::ReadFiles => vec![admin()],
+        })
+    }
+
+    pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
+        let (state, request) = (engine.state().await?, &engine.request);
         state.require(ClusterVersion::V2, self.name())?;
-        for command in self.commands(&state)? {
+        if self.what == Granted::ReadFiles {
+            return self.change_readers(engine, &state).await.map(|()| 0);
+        }
+        let changes = self.changes(request, &state)?;
+        let released = changes.iter().map(|change| match change {
+            AccessChange::Grants(change) => Some(Command::Grants(change.clone())),
+            AccessChange::User(change) => Some(Command::Users(change.clone())),
+            _ => None,
+        });
+        let Some(commands) = released.collect::<Option<Vec<Command>>>() else {
+            state.require(ClusterVersion::V4, "a grant of a role, or on a column")?;
+            return Box::pin(engine.change_access(&state, changes, caller)).await.map(|()| 0);
+        };
+        for command in commands {
             if engine.transaction().is_some() {
                 engine.defer(Step::Apply(Box::new(command.into()))).await?;
             } else {
                 propose(engine.node(), command).await?;
             }
         }
-        let is_for_users = self.what == Granted::ReadFiles && !self.users.contains(EVERYONE);
-        if self.revoke && is_for_users && state.file_readers().any(|reader| reader == EVERYONE) {
-            engine.request.notices.warn("every user can still read files; run REVOKE READ FILES FROM PUBLIC");
-        }
         Ok(0)
     }
 
-    /// Whether it concerns tables or schemas, which a transaction can defer.
-    pub(super) fn is_on_objects(&self) -> bool {
-        matches!(self.what, Granted::Privileges(..))
+    async fn change_readers(&self, engine: &StatementContext, state: &ClusterState) -> Result<()> {
+        let users = self.grantees(&engine.request, state)?;
+        state.require(ClusterVersion::V3, "the privilege READ FILES")?;
+        let is_for_users = !users.contains(EVERYONE);
+        let command = Command::GrantReadFiles { revoke: self.revoke, users: users.into_iter().collect() };
+        propose(engine.node(), command).await?;
+        if self.revoke && is_for_users && state.file_readers().any(|reader| reader == EVERYONE) {
+            engine.request.notices.warn("every user can still read files; run REVOKE READ FILES FROM PUBLIC");
+        }
+        Ok(())
     }
 
-    fn commands(&self, state: &ClusterState) -> Result<Vec<Command>> {
-        let mut roles = Vec::new();
-        for name in self.users.iter().filter(|name| self.what != Granted::ReadFiles || *name != EVERYONE) {
-            let user = state.user(name).ok_or_else(|| {
-                Error::not_found(format!("user {name} does not exist; grants go to users made with CREATE USER"))
-                    .in_postgresql(Refinement::UnknownObject)
-            })?;
-            roles.push((name, user.role));
+    /// Whether a transaction can defer it.
+    pub(super) fn is_undoable(&self) -> bool {
+        self.what != Granted::ReadFiles
+    }
+
+    fn grantees(&self, request: &RequestContext, state: &ClusterState) -> Result<BTreeSet<String>> {
+        let users = resolved(&self.users, request);
+        let is_current = state.cluster_version() >= ClusterVersion::V4;
+        let exists = |name: &str| match (&self.what, name) {
+            (Granted::ReadFiles, EVERYONE) => true,
+            (Granted::Roles { .. }, EVERYONE) => false,
+            _ => state.user(name).is_some() || (is_current && state.has_grantee(name)),
+        };
+        match users.iter().find(|name| !exists(name)) {
+            Some(name) => Err(Error::not_found(format!(
+                "user {name} does not exist; grants go to users and roles made with CREATE USER and CREATE ROLE"
+            ))
+            .in_postgresql(Refinement::UnknownObject)),
+            None => Ok(users),
         }
+    }
+
+    fn changes(&self, request: &RequestContext, state: &ClusterState) -> Result<Vec<AccessChange>> {
+        let (users, mut changes) = (self.grantees(request, state)?, Vec::new());
         match &self.what {
-            Granted::Privileges(privileges, objects) => {
-                Ok(vec![Command::Grants(self.change(state, privileges.as_ref(), objects)?)])
+            Granted::ReadFiles => {}
+            Granted::Privileges(named, columns, objects) => {
+                let mut change = self.change(state, named.as_ref(), objects, users)?;
+                if !columns.is_empty() {
+                    let Objects::Tables(tables) = objects else {
+                        let text = "privileges on columns need the names of tables";
+                        return Err(Error::invalid(text).refined(Refinement::BadGrant));
+                    };
+                    changes.push(AccessChange::Columns(ColumnGrantChange {
+                        revoke: self.revoke,
+                        privileges: columns.clone(),
+                        tables: tables.iter().map(object_name).collect::<Result<_>>()?,
+                        grantees: change.users.clone(),
+                    }));
+                }
+                // In PostgreSQL this opens no table. Users keep the meaning that it had for them.
+                let is_all_on_schema = named.is_none() && matches!(objects, Objects::Schemas(_));
+                if is_all_on_schema && !self.revoke && request.settings.dialect().is_postgresql() {
+                    let is_user = |name: &String| state.user(name).is_some() && state.role_attributes(name).can_login;
+                    let users;
+                    (change.users, users) = std::mem::take(&mut change.users).into_iter().partition(is_user);
+                    let (privileges, objects) = (Privilege::OF_SCHEMAS.into(), change.objects.clone());
+                    changes.push(AccessChange::Grants(GrantChange { revoke: false, privileges, objects, users }));
+                }
+                changes.push(AccessChange::Grants(change));
+                changes.retain(|change| {
+                    !matches!(change, AccessChange::Grants(own) if own.privileges.is_empty() || own.users.is_empty())
+                });
             }
-            Granted::ReadFiles => {
-                state.require(ClusterVersion::V3, "the privilege READ FILES")?;
-                Ok(vec![Command::GrantReadFiles { revoke: self.revoke, users: self.users.iter().cloned().collect() }])
-            }
-            Granted::Role(role) => {
-                let mut commands = Vec::new();
-                for (name, current) in roles {
-                    if let Some(role) = self.role_change(name, current, *role)? {
-                        let change = UserChange::Alter { name: name.clone(), password_hash: Update::Keep, role };
-                        commands.push(Command::Users(change));
+            Granted::Roles { names, admin_option } => {
+                if let Some(role) = names.iter().filter_map(|name| built_in_role(name)).max() {
+                    for name in &users {
+                        let user = state.user(name).ok_or_else(|| {
+                            Error::invalid(format!("user {name} gets read, write or admin by the login, not by a grant"))
+                        })?;
+                        if let Some(role) = self.role_change(name, user.role, role)? {
+                            let change = UserChange::Alter { name: name.clone(), password_hash: Update::Keep, role };
+                            changes.push(AccessChange::User(change));
+                        }
                     }
                 }
-                Ok(commands)
+                let roles: BTreeSet<String> = names.iter().filter(|name| built_in_role(name).is_none()).cloned().collect();
+                if !roles.is_empty() {
+                    let (revoke, admin_option) = (self.revoke, *admin_option);
+                    changes.push(AccessChange::Members { revoke, roles, members: users, admin_option });
+                }
             }
         }
+        Ok(changes)
     }
 
-    /// A user has one role, which includes the lower ones. So a grant never lowers it.
+    /// A user has one of read, write and admin, which includes the lower ones. So a grant never lowers it.
     fn role_change(&self, user: &str, current: Option<Role>, role: Role) -> Result<Option<Update<Role>>> {
         if self.revoke && current > Some(role) {
             return Err(Error::invalid(format!("user {user} has a higher role, which includes this one; revoke that")));
@@ -163,7 +253,7 @@ impl GrantStatement {
         })
     }
 
-    fn change(&self, state: &ClusterState, named: Option<&BTreeSet<Privilege>>, on: &Objects) -> Result<GrantChange> {
+    fn change(&self, state: &ClusterState, named: Option<&BTreeSet<Privilege>>, on: &Objects, users: BTreeSet<String>) -> Result<GrantChange> {
         let mut possible = BTreeSet::from(Privilege::OF_TABLES);
         let mut objects = BTreeSet::new();
         match on {
@@ -194,7 +284,7 @@ impl GrantStatement {
                     // A grant on the schema would keep the tables open.
                     objects.extend(schemas.iter().cloned().map(Securable::Schema));
                     for (user, dropped, _) in state.dropped_grants() {
-                        if self.users.contains(user) && schemas.contains(&dropped.table.name.schema) {
+                        if users.contains(user) && schemas.contains(&dropped.table.name.schema) {
                             objects.insert(Securable::Table(dropped.table.name.clone()));
                         }
                     }
@@ -202,13 +292,13 @@ impl GrantStatement {
             }
         }
         if let Some(privilege) = named.and_then(|named| named.difference(&possible).next()) {
-            return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name())));
+            return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name())).in_postgresql(Refinement::BadGrant));
         }
         if self.revoke {
             possible.insert(Privilege::Owner);
         }
         let privileges = named.cloned().unwrap_or(possible);
-        Ok(GrantChange { revoke: self.revoke, privileges, objects, users: self.users.clone() })
+        Ok(GrantChange { revoke: self.revoke, privileges, objects, users })
     }
 }
 
@@ -225,7 +315,7 @@ pub(super) fn show_grants(text: &Text) -> Result<String> {
 }
 
 fn parsed<T>(text: &Text, read: impl FnOnce(&mut Parser<'_>) -> Result<T, ParserError>) -> Result<T> {
-    let invalid = |error: ParserError| Error::invalid(error.to_string());
+    let invalid = |error: ParserError| Error::invalid(error.to_string()).in_postgresql(Condition::Syntax);
     after_keywords(text, |parser| {
         let statement = read(parser).map_err(invalid)?;
         while parser.consume_token(&Token::SemiColon) {}
@@ -240,6 +330,53 @@ fn wrong(problem: &str) -> ParserError {
 
 fn names(parser: &mut Parser<'_>) -> Result<Vec<String>, ParserError> {
     parser.parse_comma_separated(|parser| Ok(folded(&parser.parse_identifier()?)))
+}
+
+fn grantee(parser: &mut Parser<'_>) -> Result<RoleSpec, ParserError> {
+    // A user may be called `role` or `group`.
+    let is_named = matches!(&parser.peek_nth_token_ref(1).token, Token::Word(word)
+        if !matches!(word.keyword, Keyword::WITH | Keyword::CASCADE | Keyword::RESTRICT));
+    let _ = is_named && parser.parse_one_of_keywords(&[Keyword::USER, Keyword::GROUP, Keyword::ROLE]).is_some();
+    role_spec(parser)
+}
+
+/// The columns in parentheses, if any follow.
+fn columns(parser: &mut Parser<'_>) -> Result<Option<Vec<String>>, ParserError> {
+    if !parser.consume_token(&Token::LParen) {
+        return Ok(None);
+    }
+    let all = names(parser)?;
+    parser.expect_token(&Token::RParen)?;
+    Ok(Some(all))
+}
+
+/// All between the first word and `TO` or `FROM`.
+fn granted(parser: &mut Parser<'_>) -> Result<Granted, ParserError> {
+    if parser.parse_keyword(Keyword::ALL) {
+        let _ = parser.parse_keyword(Keyword::PRIVILEGES);
+        let listed = columns(parser)?;
+        let each = listed.iter().flatten().flat_map(|column| OF_COLUMNS.map(|privilege| (privilege, column.clone())));
+        return Ok(Granted::Privileges(listed.as_ref().map(|_| BTreeSet::new()), each.collect(), objects(parser)?));
+    }
+    if parser.parse_keywords(&[Keyword::READ, Keyword::FILES]) {
+        return Ok(Granted::ReadFiles);
+    }
+    let is_role = parser.parse_keyword(Keyword::ROLE);
+    let words = parser.parse_comma_separated(|parser| Ok((folded(&parser.parse_identifier()?), columns(parser)?)))?;
+    if (is_role || !parser.peek_keyword(Keyword::ON)) && words.iter().all(|(_, listed)| listed.is_none()) {
+        return Ok(Granted::Roles { names: words.into_iter().map(|(name, _)| name).collect(), admin_option: false });
+    }
+    let (mut whole, mut on_columns) = (BTreeSet::new(), Columns::new());
+    for (word, listed) in words {
+        match (privilege(&word)?, listed) {
+            (privilege, None) => whole.extend([privilege]),
+            (privilege, Some(listed)) if OF_COLUMNS.contains(&privilege) => {
+                on_columns.extend(listed.into_iter().map(|column| (privilege, column)));
+            }
+            _ => return Err(wrong("the privileges on columns are SELECT, INSERT and UPDATE")),
+        }
+    }
+    Ok(Granted::Privileges(Some(whole), on_columns, objects(parser)?))
 }
 
 fn privilege(word: &str) -> Result<Privilege, ParserError> {
@@ -273,7 +410,7 @@ mod tests {
 
     use super::*;
 
-    fn commands(sql: &str) -> Result<Vec<Command>> {
+    fn commands(sql: &str) -> Result<Vec<AccessChange>> {
         let mut cluster = Cluster::with_executors(&["a"]);
         cluster.create(new_table("t", 1, &["a"]));
         for (name, role) in [("ann", None), ("Bob", Some(Role::Write))] {
@@ -286,7 +423,7 @@ mod tests {
                 if_not_exists: false,
             }));
         }
-        GrantStatement::parse(sql).unwrap()?.commands(&cluster.0)
+        GrantStatement::parse(sql).unwrap()?.changes(&RequestContext::default(), &cluster.0)
     }
 
     #[test]
@@ -302,14 +439,14 @@ mod tests {
         ] {
             let (privileges, objects) = (privileges.into_iter().collect(), objects.into_iter().collect());
             let change = GrantChange { revoke, privileges, objects, users: ["ann".to_owned()].into() };
-            assert_eq!(commands(sql).unwrap(), [Command::Grants(change)], "{sql}");
+            assert_eq!(commands(sql).unwrap(), [AccessChange::Grants(change)], "{sql}");
         }
     }
 
     #[test]
     fn a_grant_never_lowers_a_role() {
         let set = |name: &str, role| {
-            Command::Users(UserChange::Alter { name: name.to_owned(), password_hash: Update::Keep, role })
+            AccessChange::User(UserChange::Alter { name: name.to_owned(), password_hash: Update::Keep, role })
         };
         assert_eq!(commands("GRANT read TO ann, \"Bob\"").unwrap(), [set("ann", Update::Set(Role::Read))]);
         assert_eq!(commands("REVOKE ROLE write FROM ann, \"Bob\"").unwrap(), [set("Bob", Update::Clear)]);
@@ -320,11 +457,10 @@ mod tests {
         for (sql, cause) in [
             ("GRANT SELECT ON t TO bob", "user bob does not exist"),
             ("GRANT READ FILES TO bob", "user bob does not exist"),
-            ("REVOKE READ FILES FROM PUBLIC", "version 3"),
             ("GRANT SELECT ON t TO PUBLIC", "user public does not exist"),
-            ("GRANT root TO ann", "read, write and admin"),
+            ("GRANT read TO ann WITH ADMIN OPTION", "not supported"),
             ("GRANT read ON t TO ann", "read is not a privilege"),
-            ("GRANT SELECT (a) ON t TO ann", "columns"),
+            ("GRANT DELETE (a) ON t TO ann", "columns"),
             ("GRANT CREATE ON t TO ann", "ON SCHEMA"),
             ("GRANT SELECT ON t TO ann WITH GRANT OPTION", "not supported"),
             ("GRANT SELECT ON ALL TABLES IN SCHEMA s TO ann", "schema s does not exist"),

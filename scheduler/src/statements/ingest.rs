@@ -22,6 +22,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use super::constraints::defaults;
 use crate::{
     context::StatementContext,
+    permit::Written,
     write::{WriteKind, claims::Purpose, drafts::Translation, draws::Draws, load::Begun},
 };
 
@@ -49,7 +50,8 @@ impl StatementContext {
         let name = self.named_table(&target_of(&ingest), &state)?;
         match (state.table(&name).is_some(), ingest.there, ingest.missing) {
             (true, WhereThere::Append, _) => {
-                self.admit_append(&name, &state)?;
+                let columns = ingest.rows.schema().fields().iter().map(|field| field.name().clone()).collect();
+                self.admit_append(&name, Written::Named(columns), &state)?;
                 let _layout = match state.table(&name).filter(|_| self.transaction().is_none()) {
                     Some(table) => {
                         Some(caller.unless_gone(Box::pin(self.writer().keep_layout(Purpose::Ingest(table.id)))).await?)

@@ -156,7 +156,13 @@ async fn definition(
         return Err(Error::unsupported("a materialized view cannot be temporary, or read a temporary table or view"));
     }
     let view = create.planned(engine, state).await?;
+    let current = engine.request.current_user();
     let owner = match &engine.request.principal {
+        _ if current != engine.request.principal.name() => {
+            let id = state.user(current).map_or(current, |role| role.id.as_str()).to_owned();
+            let role = (current == ancho_common::identity::ADMIN).then_some(ancho_common::identity::Role::Admin);
+            Some(QueryOwner { name: current.to_owned(), id, role })
+        }
         Principal::User(user) => {
             let is_stored = state.user(&user.name).is_some_and(|stored| stored.id == user.id);
             Some(QueryOwner { name: user.name.clone(), id: user.id.clone(), role: user.role.filter(|_| !is_stored) })

@@ -30,6 +30,7 @@ pub(crate) mod prepare;
 mod query;
 mod replay;
 mod resume;
+pub(crate) mod roles;
 mod serializable;
 pub mod settings;
 mod shapes;

@@ -73,6 +73,7 @@ impl StatementContext {
                 (Arc::clone(&query.plan.schema), Arc::clone(&query.plan.wanted))
             }
             Statement::User(statement) => statement.schemas(),
+            Statement::Role(statement) => (none, statement.parameters()),
             Statement::Setting(statement) => (statement.schema(self.dialect()), none),
             Statement::Explain { inner, .. } => {
                 let plan = super::explain::logical(&attempt, &state, inner, None).await?;

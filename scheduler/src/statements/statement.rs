@@ -33,6 +33,7 @@ use super::{
     indexes::IndexStatement,
     inspect,
     materialized::Materialized,
+    roles::{self, OwnerStatement, RoleStatement},
     settings::SettingStatement,
     snapshot_sql::SnapshotStatement,
     undo::{UndoStatement, parse as undo},
@@ -92,6 +93,9 @@ pub enum Statement {
     User(UserStatement),
     /// `GRANT` and `REVOKE`.
     Grant(GrantStatement),
+    /// About roles and owners.
+    #[doc(hidden)]
+    Role(Box<RoleStatement>),
     /// About workload classes, and who has them.
     #[doc(hidden)]
     Workload(ClassChange),
@@ -128,6 +132,9 @@ impl Statement {
         {
             return Ok(Self::AlterTable(Box::new(AlterTable::of_index(statement))));
         }
+        if let Some(statement) = OwnerStatement::parse(text, names)? {
+            return Ok(statement);
+        }
         match text.verb() {
             Verb::Vacuum => super::vacuum::parse(text, names),
             Verb::CreateClass => whole(text, classes::create).map(Self::Workload),
@@ -137,9 +144,8 @@ impl Statement {
             Verb::RevokeClass => whole(text, |parser| classes::grantees(parser, true)).map(Self::Workload),
             Verb::ShowClasses => simple(text, |_| Ok(())).and_then(|()| Self::parse_standard(classes::LISTING, names)),
             Verb::AlterUser if classes::is_assignment(text) => classes::assignment(text).map(Self::Workload),
-            Verb::CreateUser => users::whole(text, users::create).map(Self::User),
-            Verb::AlterUser => users::whole(text, users::alter).map(Self::User),
-            Verb::DropUser => users::whole(text, users::drop_user).map(Self::User),
+            Verb::CreateUser | Verb::CreateRole | Verb::CreateGroup | Verb::AlterUser | Verb::AlterRole | Verb::AlterGroup
+            | Verb::DropUser | Verb::DropRole | Verb::DropGroup => roles::parse::statement(text),
             Verb::CreateKey => users::whole(text, users::create_key).map(Self::User),
             Verb::DropKey => users::whole(text, users::drop_key).map(Self::User),
             Verb::Grant | Verb::Revoke => GrantStatement::of(text, names).map(Self::Grant),
@@ -354,6 +360,7 @@ impl Statement {
             | Self::Analyze { .. }
             | Self::AlterTable(_)
             | Self::Grant(_)
+            | Self::Role(_)
             | Self::Workload(_)
             | Self::Function(_)
             | Self::Snapshot(_) => StatementKind::Update,
@@ -584,7 +591,7 @@ mod tests {
             ("select * from t fetch first 5 percent rows only", "FETCH"),
             ("analyze t (a)", "ANALYZE name"),
             ("analyze table", "ANALYZE name"),
-            ("alter materialized view v owner to x", "RENAME TO"),
+            ("alter materialized view v set schema x", "RENAME TO"),
             ("alter view v as select 1", "CREATE OR REPLACE VIEW"),
             ("show create procedure p", "SHOW CREATE TABLE"),
             ("insert into t values (1) on duplicate key update a = 1", "ON CONFLICT"),

@@ -125,11 +125,18 @@ impl StatementContext {
             }
             Statement::User(statement) => {
                 let run = async |engine: Self| statement.run(&engine, parameters).await;
+                if statement.is_undoable() {
+                    return self.undoable(statement.name(), run).await;
+                }
                 Box::pin(self.at_once(statement.name(), run)).await
             }
+            Statement::Role(statement) => {
+                let run = async |engine: Self| statement.run(&engine, parameters, caller).await;
+                self.undoable(statement.name(), run).await
+            }
             Statement::Grant(statement) => {
-                let run = async |engine: Self| statement.run(&engine).await;
-                if statement.is_on_objects() {
+                let run = async |engine: Self| statement.run(&engine, caller).await;
+                if statement.is_undoable() {
                     return self.undoable(statement.name(), run).await;
                 }
                 Box::pin(self.at_once(statement.name(), run)).await

@@ -12,9 +12,9 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, Update, UserChange},
+    state::{ClusterState, Command, Update, UserChange, definitions::Step},
 };
-use ancho_frontend::{request::Principal, service::StatementKind};
+use ancho_frontend::{request::{Principal, RequestContext}, service::StatementKind};
 use arrow::{
     array::{ArrayRef, RecordBatch, StringArray, TimestampMillisecondArray},
     datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit},
@@ -24,6 +24,7 @@ use datafusion::common::ScalarValue;
 use crate::{
     authentication::{api_keys, passwords},
     context::StatementContext,
+    permit::access_of,
 };
 
 /// The end of the year 9999, in milliseconds since the epoch.
@@ -122,6 +123,19 @@ impl UserStatement {
         )))
     }
 
+    /// The same for a session that may have taken another role, which then has to be an admin.
+    pub(crate) fn authorize_request(&self, request: &RequestContext, state: &ClusterState) -> Result<()> {
+        if request.current_user() == request.principal.name() && request.session_user() == request.principal.name() {
+            return self.authorize(&request.principal, state);
+        }
+        access_of(request, state)?.require_role(Role::Admin, self.name())
+    }
+
+    /// Whether a transaction can defer it.
+    pub(super) fn is_undoable(&self) -> bool {
+        matches!(self, Self::Create { .. } | Self::Alter { .. } | Self::Drop { .. })
+    }
+
     /// Runs a statement that returns no rows. Its request ID is not recorded: the record has a fast hash of the text.
     pub(super) async fn run(&self, engine: &StatementContext, parameters: Option<&RecordBatch>) -> Result<u64> {
         let state = self.checked_state(engine).await?;
@@ -150,6 +164,10 @@ impl UserStatement {
             }
             Self::CreateKey { .. } => return Err(Error::invalid("CREATE API KEY returns the key; run it as a query")),
         };
+        if engine.transaction().is_some() {
+            state.require(ClusterVersion::V4, &format!("{} in a transaction", self.name()))?;
+            return Box::pin(engine.defer(Step::Apply(Box::new(Command::Users(change).into())))).await.map(|()| 0);
+        }
         Box::pin(propose(engine.node(), Command::Users(change))).await?;
         Ok(0)
     }
@@ -174,8 +192,11 @@ impl UserStatement {
     }
 
     async fn checked_state(&self, engine: &StatementContext) -> Result<Arc<ClusterState>> {
-        let state = Box::pin(engine.node().linearizable()).await?;
-        self.authorize(&engine.request.principal, &state)?;
+        let state = match engine.transaction().is_some_and(|transaction| transaction.is_defining()) {
+            true => Box::pin(engine.state()).await?,
+            false => Box::pin(engine.node().linearizable()).await?,
+        };
+        self.authorize_request(&engine.request, &state)?;
         state.require(ClusterVersion::V2, self.name())?;
         Ok(state)
     }
@@ -202,7 +223,7 @@ fn named_or_current(name: Option<&str>, principal: &Principal) -> Result<String>
     }
 }
 
-async fn hashed(password: Update<Password>, parameters: Option<&RecordBatch>, scram: bool) -> Result<Update<Secret>> {
+pub(super) async fn hashed(password: Update<Password>, parameters: Option<&RecordBatch>, scram: bool) -> Result<Update<Secret>> {
     let password = match password {
         Update::Keep => return Ok(Update::Keep),
         Update::Clear => return Ok(Update::Clear),

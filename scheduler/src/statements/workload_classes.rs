@@ -154,7 +154,7 @@ impl StatementContext {
         Box::pin(async move {
             let state = self.node().linearizable().await?;
             state.require(ClusterVersion::V4, "SET workload_class")?;
-            state.check_workload_class(&self.access(&state)?, name)
+            state.check_workload_class(&self.login_access(&state)?, name)
         })
     }
 
@@ -166,7 +166,7 @@ impl StatementContext {
             if !state.has_compute_group(name) {
                 return Err(Error::not_found(format!("compute group {name} does not exist")));
             }
-            state.check_compute_group(&self.access(&state)?, name)
+            state.check_compute_group(&self.login_access(&state)?, name)
         })
     }
 }

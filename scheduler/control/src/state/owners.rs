@@ -16,6 +16,7 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    access::Access,
     cluster::{ClusterState, TableName},
     functions::{FunctionChange, Signature},
     grants::{GrantChange, Privilege, Securable},
@@ -133,6 +134,15 @@ impl ClusterState {
         }
     }
 
+    /// Whether a user is an admin, or has the privileges of the owner.
+    #[must_use]
+    pub fn is_owner(&self, access: &Access, object: &Owned) -> bool {
+        match object {
+            Owned::Table(name) => access.owns(name),
+            _ => access.has_role(Role::Admin) || self.owner(object).is_some_and(|owner| access.inherits(owner)),
+        }
+    }
+
     /// The owner of a table or view, unless that is only its creator.
     #[must_use]
     pub fn assigned_owner(&self, name: &TableName) -> Option<&str> {
@@ -244,8 +254,8 @@ impl ClusterState {
         }
     }
 
-    /// Drops what the roles own, and revokes their privileges.
-    pub(super) fn drop_owned(&mut self, roles: &BTreeSet<String>, cascade: bool) -> Result<()> {
+    /// Drops what the roles own, and with `revokes` takes their privileges.
+    pub(super) fn drop_owned(&mut self, roles: &BTreeSet<String>, cascade: bool, revokes: bool) -> Result<()> {
         self.check_roles(roles)?;
         let (mut relations, mut functions, mut schemas) = (Vec::new(), BTreeSet::new(), Vec::new());
         for object in self.owned_by(roles) {
@@ -273,7 +283,7 @@ impl ClusterState {
         }
         self.change_objects(ObjectChange::DropSchemas { names: schemas, if_exists: true, cascade })?;
         self.forget_grants_on_dropped();
-        for role in roles {
+        for role in roles.iter().filter(|_| revokes) {
             let held = self.grants.of(role).cloned().unwrap_or_default();
             let (objects, privileges) = held.iter().cloned().unzip();
             self.change_grants(&GrantChange { revoke: true, privileges, objects, users: [role.clone()].into() })?;

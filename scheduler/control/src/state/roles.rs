@@ -98,6 +98,8 @@ pub enum AccessChange {
     DropOwned {
         roles: BTreeSet<String>,
         cascade: bool,
+        /// The roles also lose their privileges on the objects of others.
+        revokes: bool,
     },
 }
 
@@ -270,7 +272,7 @@ impl ClusterState {
                 self.check_roles(roles.iter().chain([&to]))?;
                 self.owned_by(&roles).iter().try_for_each(|object| self.set_owner(object, &to))
             }
-            AccessChange::DropOwned { roles, cascade } => self.drop_owned(&roles, cascade),
+            AccessChange::DropOwned { roles, cascade, revokes } => self.drop_owned(&roles, cascade, revokes),
         }
     }
 

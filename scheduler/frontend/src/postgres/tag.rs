@@ -35,6 +35,12 @@ impl Tag {
             }
             Verb::Truncate => Self::Plain("TRUNCATE TABLE".to_owned()),
             Verb::CreateUser | Verb::AlterUser | Verb::DropUser => Self::Plain(verb.keywords().replace("USER", "ROLE")),
+            Verb::CreateGroup | Verb::AlterGroup | Verb::DropGroup => {
+                Self::Plain(verb.keywords().replace("GROUP", "ROLE"))
+            }
+            Verb::Grant | Verb::Revoke if !outer_words(sql).any(|word| word == "ON" || word == "FILES") => {
+                Self::Plain(format!("{} ROLE", verb.keywords()))
+            }
             Verb::Create | Verb::Alter | Verb::Drop | Verb::Discard => {
                 let mut words = outer_words(sql)
                     .skip(1)

@@ -60,7 +60,7 @@ pub(crate) fn reader(engine: &StatementContext, spec: &DatasetSpec) -> Statement
     request.settings = Settings::in_dialect(SqlDialect::of_stored(&query.sql).0);
     request.settings.time_zone = query.time_zone;
     request.settings.isolation = engine.request.settings.isolation;
-    if let Some(QueryOwner { name, id, role }) = query.owner {
+    if let Some(QueryOwner { name, id, role }) = current_owner(&engine.local_state(), spec, query.owner) {
         request.principal = Principal::User(Arc::new(Identity { name, role, id, credential: Credential::External }));
     }
     let (mut reader, state) = (engine.for_request(&request), engine.node().state());
@@ -68,6 +68,20 @@ pub(crate) fn reader(engine: &StatementContext, spec: &DatasetSpec) -> Statement
     let class = reader.access(&state).ok().map(|access| state.workload_class_of(&access).to_owned());
     reader.request.settings.workload_class = class;
     reader
+}
+
+/// The owner in the definition, unless the view was handed over or that user was renamed.
+fn current_owner(state: &ClusterState, spec: &DatasetSpec, defined: Option<QueryOwner>) -> Option<QueryOwner> {
+    let stored = |name: &str, id: &str| QueryOwner { name: name.to_owned(), id: id.to_owned(), role: None };
+    let is_defined = |name: &&str| defined.as_ref().is_some_and(|owner| owner.name == *name);
+    match state.assigned_owner(&TableName::of_dataset(&spec.name)).filter(|name| !is_defined(name)) {
+        Some(ancho_common::identity::ADMIN) => None,
+        Some(name) => Some(stored(name, state.user(name).map_or(name, |user| user.id.as_str()))),
+        None => defined.map(|owner| match state.users().find(|(_, user)| user.id == owner.id) {
+            Some((name, user)) => stored(name, &user.id),
+            None => owner,
+        }),
+    }
 }
 
 /// # Errors
@@ -94,9 +108,9 @@ pub(crate) fn plan<'a>(
 ) -> BoxFuture<'a, Result<Planned>> {
     Box::pin(async move {
         let (view, session) = (as_view(spec)?, attempt.session());
-        let access = access_of(&reader.request.principal, state)?;
+        let access = access_of(&reader.request, state)?;
         for name in view.reads.iter().filter(|name| state.has_relation(name)) {
-            let checked = state.check_read(&access, name);
+            let checked = state.check_read_some(&access, name);
             checked.map_err(|error| error.context(&format!("{} reads with its owner's privileges", spec.name)))?;
         }
         let statement = ViewQuery::parse(&view.sql, &Names::View(&view))?.statement;

@@ -28,7 +28,7 @@ use datafusion::logical_expr::sqlparser::{
 };
 
 use super::positions::checked;
-use crate::context::StatementContext;
+use crate::{context::StatementContext, permit::Written};
 
 const NO_STREAM: &str = "COPY with STDIN or STDOUT needs a PostgreSQL client; here, name a file in quotes, or use \
     `ancho import -` or `ancho sql --format csv`";
@@ -72,6 +72,16 @@ impl Copy {
         match &self.what {
             What::Table(name, _) if self.from => Some(name),
             What::Table(..) | What::Query(_) => None,
+        }
+    }
+
+    /// The columns that `COPY … FROM` sets.
+    pub(crate) fn loaded_columns(&self) -> Written {
+        match &self.what {
+            What::Table(_, listed) if !listed.is_empty() => {
+                Written::Named(listed.iter().map(|name| name.value.clone()).collect())
+            }
+            What::Table(..) | What::Query(_) => Written::All,
         }
     }
 

@@ -51,7 +51,7 @@ pub enum FunctionStatement {
     },
 }
 
-/// What `DROP FUNCTION` names.
+/// What `DROP FUNCTION` or `ALTER FUNCTION` names.
 #[derive(Debug, Clone)]
 pub struct Target {
     name: FunctionName,
@@ -117,7 +117,7 @@ impl Target {
         self.name.find(state, self.types.as_ref().map(Vec::len))
     }
 
-    async fn resolve(
+    pub(super) async fn resolve(
         &self,
         engine: &StatementContext,
         state: &Arc<ClusterState>,

@@ -46,8 +46,7 @@ pub(in crate::statements) fn statement(text: &Text, names: &Names<'_>) -> Result
         return Err(too_large(format!("a statement about functions exceeds the limit of {MAX_FUNCTION_BYTES} bytes")));
     }
     if text.verb() == Verb::Drop {
-        let scope = if let Names::Session { scope, .. } = names { Scope::clone(scope) } else { Scope::default() };
-        return after_keywords(text, |parser| drop_functions(parser, &scope));
+        return after_keywords(text, |parser| drop_functions(parser, names));
     }
     let (head, returned) = split_at_return(text);
     after_keywords(&Text::new(head), |parser| create(parser, text, returned, names))
@@ -257,14 +256,20 @@ fn function_type(data_type: DataType) -> Result<FunctionType> {
     Ok(FunctionType { sql, oid: 0 })
 }
 
-fn drop_functions(parser: &mut Parser<'_>, scope: &Scope) -> Result<FunctionStatement> {
+/// Reads the name of a function, and the types of its parameters if they follow.
+pub(in crate::statements) fn target(parser: &mut Parser<'_>, names: &Names<'_>) -> Result<Target> {
+    let scope = if let Names::Session { scope, .. } = names { Scope::clone(scope) } else { Scope::default() };
+    let name = FunctionName::of(&parser.parse_object_name(false).map_err(unreadable)?, &scope)?;
+    let listed = (parser.peek_token().token == Token::LParen).then(|| parameters(parser)).transpose()?;
+    let types = listed.map(|all| all.into_iter().map(|(parameter, ..)| parameter.data_type.sql).collect());
+    Ok(Target { name, types })
+}
+
+fn drop_functions(parser: &mut Parser<'_>, names: &Names<'_>) -> Result<FunctionStatement> {
     expect(parser, "FUNCTION").map_err(syntax)?;
     let (if_exists, mut targets) = (takes(parser, "IF EXISTS"), Vec::new());
     while targets.is_empty() || parser.consume_token(&Token::Comma) {
-        let name = FunctionName::of(&parser.parse_object_name(false).map_err(unreadable)?, scope)?;
-        let listed = (parser.peek_token().token == Token::LParen).then(|| parameters(parser)).transpose()?;
-        let types = listed.map(|all| all.into_iter().map(|(parameter, ..)| parameter.data_type.sql).collect());
-        targets.push(Target { name, types });
+        targets.push(target(parser, names)?);
     }
     let cascade = !takes(parser, "RESTRICT") && takes(parser, "CASCADE");
     end(parser).map_err(syntax)?;

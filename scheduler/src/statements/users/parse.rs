@@ -12,7 +12,7 @@ use datafusion::logical_expr::sqlparser::{parser::Parser, tokenizer::Token};
 
 use super::{Expiry, Password, UserStatement};
 
-const MAX_STATEMENT_BYTES: usize = 64 * 1024;
+pub(crate) const MAX_STATEMENT_BYTES: usize = 64 * 1024;
 
 const UNITS: &[&str] = &[
     "s", "second", "seconds", "m", "minute", "minutes", "h", "hour", "hours", "d", "day", "days", "week", "weeks",
@@ -58,7 +58,7 @@ fn user(parser: &mut Parser<'_>) -> Parsed<Option<String>> {
     if takes(parser, "CURRENT_USER") { Ok(None) } else { name(parser).map(Some) }
 }
 
-fn string(parser: &mut Parser<'_>) -> Parsed<String> {
+pub(crate) fn string(parser: &mut Parser<'_>) -> Parsed<String> {
     match parser.next_token().token {
         Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Ok(text),
         Token::DollarQuotedString(text) => Ok(text.value),
@@ -66,7 +66,7 @@ fn string(parser: &mut Parser<'_>) -> Parsed<String> {
     }
 }
 
-fn new_password(parser: &mut Parser<'_>) -> Parsed<Update<Password>> {
+pub(crate) fn new_password(parser: &mut Parser<'_>) -> Parsed<Update<Password>> {
     let _ = parser.consume_token(&Token::Eq);
     Ok(if takes(parser, "NULL") {
         Update::Clear
@@ -77,7 +77,7 @@ fn new_password(parser: &mut Parser<'_>) -> Parsed<Update<Password>> {
     })
 }
 
-fn new_role(parser: &mut Parser<'_>) -> Parsed<Update<Role>> {
+pub(crate) fn new_role(parser: &mut Parser<'_>) -> Parsed<Update<Role>> {
     let _ = parser.consume_token(&Token::Eq);
     match name(parser).as_deref() {
         Ok("read") => Ok(Update::Set(Role::Read)),
