@@ -89,11 +89,13 @@ impl Written {
             Self::First(count) => {
                 // Values may be given without the generated columns.
                 let generated = state.table(name).map(|table| table.generation()).transpose()?;
-                let is_given = |column: &&String| generated.as_ref().is_none_or(|own| !own.expressions.contains_key(*column));
+                let is_given =
+                    |column: &&String| generated.as_ref().is_none_or(|own| !own.expressions.contains_key(*column));
                 all.iter().filter(is_given).take(*count).try_for_each(require)
             }
             Self::Named(names) => names.iter().try_for_each(|written| {
-                let mut columns = all.iter().filter(|column| column.to_lowercase() == written.to_lowercase()).peekable();
+                let mut columns =
+                    all.iter().filter(|column| column.to_lowercase() == written.to_lowercase()).peekable();
                 if columns.peek().is_none() { access.require(privilege, name) } else { columns.try_for_each(require) }
             }),
         }
@@ -158,7 +160,14 @@ impl Need {
     pub(crate) fn check(&self, access: &Access, state: &ClusterState, dialect: SqlDialect) -> Result<()> {
         match self {
             Self::Role(role, what) => access.require_role(*role, what),
-            Self::Table(Privilege::Select, name) | Self::Read(name) | Self::Definition(name) | Self::WholeDefinition(name) if !state.has_relation(name) => Ok(()),
+            Self::Table(Privilege::Select, name)
+            | Self::Read(name)
+            | Self::Definition(name)
+            | Self::WholeDefinition(name)
+                if !state.has_relation(name) =>
+            {
+                Ok(())
+            }
             Self::Read(name) => state.check_read_some(access, name),
             Self::Write(privilege, name, columns) => Self::Table(*privilege, name.clone())
                 .check(access, state, dialect)
@@ -167,10 +176,12 @@ impl Need {
             Self::Grantor(Owned::Table(name)) if access.is_assigned_owner(name) => Ok(()),
             Self::Grantor(object) => {
                 let is_owner = !matches!(object, Owned::Table(_)) && state.is_owner(access, object);
-                access.unless(is_owner || access.has_role(Role::Admin), || format!("the role admin, or to own {object}"))
+                access
+                    .unless(is_owner || access.has_role(Role::Admin), || format!("the role admin, or to own {object}"))
             }
-            Self::RoleAdmin(role) => access
-                .unless(state.may_grant_role(access, role), || format!("the role admin, or ADMIN OPTION on role {role}")),
+            Self::RoleAdmin(role) => access.unless(state.may_grant_role(access, role), || {
+                format!("the role admin, or ADMIN OPTION on role {role}")
+            }),
             Self::WholeDefinition(name) => {
                 access.unless(access.sees_all_columns(name), || format!("a privilege on table {name}"))
             }

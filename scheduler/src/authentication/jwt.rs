@@ -77,7 +77,8 @@ impl JwtVerifier {
 /// The names in a claim. Its name may be a URL with dots, or a path through nested objects.
 fn claimed<'a>(claims: &'a Value, claim: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let value = claims.get(claim).or_else(|| claim.split('.').try_fold(claims, |object, key| object.get(key)));
-    let values = value.into_iter().flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
+    let values =
+        value.into_iter().flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
     values.filter_map(Value::as_str)
 }
 

@@ -173,20 +173,23 @@ impl Reader {
             let name = || first.text.trim_matches(['"', '`']).replace("\"\"", "\"").to_lowercase();
             let is_star = third.text.starts_with('*');
             (is_star && second.is(".") && (first.is(")") || self.found.rows.contains(&name())))
-                || (is_star && (second.is("(") || second.is(",")) && !first.is("count") && !is_in_select(&tokens, third.start))
+                || (is_star
+                    && (second.is("(") || second.is(","))
+                    && !first.is("count")
+                    && !is_in_select(&tokens, third.start))
                 || (first.is("columns") && second.is("("))
         });
     }
 }
 
-    /// Whether the innermost parentheses around a position hold a query, whose `*` means its own `FROM`.
-    fn is_in_select(tokens: &[Token<'_>], position: usize) -> bool {
-        let mut depth = 0;
-        for token in tokens.iter().rev().skip_while(|token| token.start >= position) {
-            depth += i32::from(token.is(")")) - i32::from(token.is("("));
-            if depth < 0 || (depth == 0 && token.is("select")) {
-                return depth == 0;
-            }
+/// Whether the innermost parentheses around a position hold a query, whose `*` means its own `FROM`.
+fn is_in_select(tokens: &[Token<'_>], position: usize) -> bool {
+    let mut depth = 0;
+    for token in tokens.iter().rev().skip_while(|token| token.start >= position) {
+        depth += i32::from(token.is(")")) - i32::from(token.is("("));
+        if depth < 0 || (depth == 0 && token.is("select")) {
+            return depth == 0;
         }
-        false
     }
+    false
+}

@@ -11,8 +11,8 @@ use ancho_planner::catalog::{
 };
 use datafusion::{
     logical_expr::sqlparser::ast::{
-        CreateTable, CreateTableLikeKind, Insert, MergeAction, ObjectName, Query, ShowCreateObject,
-        Statement as Sql, TableObject,
+        CreateTable, CreateTableLikeKind, Insert, MergeAction, ObjectName, Query, ShowCreateObject, Statement as Sql,
+        TableObject,
     },
     sql::{
         parser::Statement as DfStatement, planner::object_name_to_table_reference, resolve::resolve_table_references,
@@ -231,7 +231,8 @@ fn of_insert(statement: &DfStatement) -> Result<Vec<Need>> {
         needs.extend(insert.overwrite.then(|| Need::Table(Privilege::Delete, name.clone())));
         needs.extend(updates.then(|| Need::Write(Privilege::Update, name.clone(), columns::upserted(insert))));
         if insert.returning.is_some() || (updates && insert.on.is_some()) {
-            needs.extend([Need::Read(name.clone()), Need::Columns(name.clone(), columns::read_by_insert(insert, name))]);
+            needs
+                .extend([Need::Read(name.clone()), Need::Columns(name.clone(), columns::read_by_insert(insert, name))]);
         }
     }
     // The other forms say what becomes of stored rows, and need the privilege for that.

@@ -1,7 +1,7 @@
 //! Parsers for single kinds of statements.
 use ancho_common::{
     error::{Error, Result},
-    sql_text::{Verb},
+    sql_text::Verb,
 };
 
 use crate::statements::{
@@ -25,7 +25,8 @@ impl UserStatement {
     /// Parses one; `None` for any other statement.
     pub fn parse(sql: &str) -> Option<Result<Self>> {
         let verb = Verb::of(sql);
-        let is_released = matches!(verb, Verb::CreateUser | Verb::AlterUser | Verb::DropUser | Verb::CreateKey | Verb::DropKey);
+        let is_released =
+            matches!(verb, Verb::CreateUser | Verb::AlterUser | Verb::DropUser | Verb::CreateKey | Verb::DropKey);
         let is_one = is_released || (verb == Verb::Explain && refuse_explain(sql).is_err());
         is_one.then(|| match Statement::parse(sql)? {
             Statement::User(statement) => Ok(statement),

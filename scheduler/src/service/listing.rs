@@ -41,7 +41,9 @@ impl StatementContext {
             tables.push(view(INFORMATION_SCHEMA, name, columns));
         }
         tables.retain(|table| is_listed(&access, &table.schema, &table.name));
-        for table in tables.iter_mut().filter(|table| ![SYSTEM_SCHEMA, INFORMATION_SCHEMA].contains(&table.schema.as_str())) {
+        for table in
+            tables.iter_mut().filter(|table| ![SYSTEM_SCHEMA, INFORMATION_SCHEMA].contains(&table.schema.as_str()))
+        {
             hide_columns(table, &access);
         }
         let schemas = state

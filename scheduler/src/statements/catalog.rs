@@ -69,7 +69,9 @@ impl CatalogStatement {
                 clone: None,
             } => ObjectChange::CreateSchema { name: schema_name(name)?, if_not_exists: *if_not_exists },
             Sql::CreateSchema { .. } => {
-                return Err(Error::unsupported("CREATE SCHEMA supports only a name and AUTHORIZATION; use GRANT for privileges"));
+                return Err(Error::unsupported(
+                    "CREATE SCHEMA supports only a name and AUTHORIZATION; use GRANT for privileges",
+                ));
             }
             Sql::Drop { object_type, if_exists, names: written, cascade, restrict, purge, .. } => {
                 let behavior = match (cascade, restrict) {

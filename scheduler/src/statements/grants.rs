@@ -47,7 +47,10 @@ pub struct GrantStatement {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Granted {
     /// With `admin_option`, `REVOKE` takes only that.
-    Roles { names: BTreeSet<String>, admin_option: bool },
+    Roles {
+        names: BTreeSet<String>,
+        admin_option: bool,
+    },
     ReadFiles,
     /// `None` is `ALL PRIVILEGES`.
     Privileges(Option<BTreeSet<Privilege>>, Columns, Objects),
@@ -111,7 +114,8 @@ impl GrantStatement {
         }
         Ok(match &self.what {
             Granted::Roles { names, .. } => {
-                let need = |name: &String| built_in_role(name).map_or_else(|| Need::RoleAdmin(name.clone()), |_| admin());
+                let need =
+                    |name: &String| built_in_role(name).map_or_else(|| Need::RoleAdmin(name.clone()), |_| admin());
                 names.iter().map(need).collect()
             }
             Granted::Privileges(_, _, Objects::Tables(names)) => {
@@ -224,7 +228,9 @@ impl GrantStatement {
                 if let Some(role) = names.iter().filter_map(|name| built_in_role(name)).max() {
                     for name in &users {
                         let user = state.user(name).ok_or_else(|| {
-                            Error::invalid(format!("user {name} gets read, write or admin by the login, not by a grant"))
+                            Error::invalid(format!(
+                                "user {name} gets read, write or admin by the login, not by a grant"
+                            ))
                         })?;
                         if let Some(role) = self.role_change(name, user.role, role)? {
                             let change = UserChange::Alter { name: name.clone(), password_hash: Update::Keep, role };
@@ -232,7 +238,8 @@ impl GrantStatement {
                         }
                     }
                 }
-                let roles: BTreeSet<String> = names.iter().filter(|name| built_in_role(name).is_none()).cloned().collect();
+                let roles: BTreeSet<String> =
+                    names.iter().filter(|name| built_in_role(name).is_none()).cloned().collect();
                 if !roles.is_empty() {
                     let (revoke, admin_option) = (self.revoke, *admin_option);
                     changes.push(AccessChange::Members { revoke, roles, members: users, admin_option });
@@ -253,7 +260,13 @@ impl GrantStatement {
         })
     }
 
-    fn change(&self, state: &ClusterState, named: Option<&BTreeSet<Privilege>>, on: &Objects, users: BTreeSet<String>) -> Result<GrantChange> {
+    fn change(
+        &self,
+        state: &ClusterState,
+        named: Option<&BTreeSet<Privilege>>,
+        on: &Objects,
+        users: BTreeSet<String>,
+    ) -> Result<GrantChange> {
         let mut possible = BTreeSet::from(Privilege::OF_TABLES);
         let mut objects = BTreeSet::new();
         match on {
@@ -292,7 +305,8 @@ impl GrantStatement {
             }
         }
         if let Some(privilege) = named.and_then(|named| named.difference(&possible).next()) {
-            return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name())).in_postgresql(Refinement::BadGrant));
+            return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name()))
+                .in_postgresql(Refinement::BadGrant));
         }
         if self.revoke {
             possible.insert(Privilege::Owner);

@@ -3,6 +3,7 @@
 //! A change takes effect at once. A rollback undoes it only in the dialect `postgresql`.
 mod commands;
 mod parse;
+mod role;
 mod set_config;
 
 use std::sync::Arc;
@@ -128,7 +129,7 @@ impl StatementContext {
 
     async fn assign(&self, name: &'static str, mut value: Option<String>, is_local: bool) -> Result<()> {
         if name == "search_path" {
-            value = value.map(|path| path.replace("\"$user\"", &quoted(self.request.principal.name())));
+            value = value.map(|path| path.replace("\"$user\"", &quoted(self.request.current_user())));
         }
         // PostgreSQL counts such an offset west.
         let is_offset = |zone: &&str| zone.contains(':') && !zone.contains(char::is_alphabetic);
@@ -149,6 +150,9 @@ impl StatementContext {
         if let Some(group) = &wanted.compute_group {
             self.check_group(group).await?;
         }
+        if role::NAMES.contains(&name) {
+            self.check_role(name, value.as_deref()).boxed().await?;
+        }
         let is_mode = name.starts_with("transaction_");
         match (self.transaction(), name) {
             (Some(transaction), "transaction_isolation") => transaction.choose_isolation(wanted.isolation),
@@ -160,6 +164,10 @@ impl StatementContext {
                     .notices
                     .warn_as("25P01", format!("this change of {name} has no effect outside a transaction"));
                 Ok(())
+            }
+            (_, "session_authorization") => {
+                self.store_setting("role", None, is_local)?;
+                self.store_setting(name, value.as_deref(), is_local)
             }
             _ => self.store_setting(name, value.as_deref(), is_local),
         }
@@ -177,7 +185,9 @@ impl StatementContext {
     }
 
     fn reset_all(&self) -> Result<()> {
-        Settings::names().try_for_each(|name| self.store_setting(name, None, false))
+        Settings::names()
+            .filter(|name| !role::NAMES.contains(name))
+            .try_for_each(|name| self.store_setting(name, None, false))
     }
 
     fn session(&self) -> Result<&Session> {

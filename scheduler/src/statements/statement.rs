@@ -144,8 +144,15 @@ impl Statement {
             Verb::RevokeClass => whole(text, |parser| classes::grantees(parser, true)).map(Self::Workload),
             Verb::ShowClasses => simple(text, |_| Ok(())).and_then(|()| Self::parse_standard(classes::LISTING, names)),
             Verb::AlterUser if classes::is_assignment(text) => classes::assignment(text).map(Self::Workload),
-            Verb::CreateUser | Verb::CreateRole | Verb::CreateGroup | Verb::AlterUser | Verb::AlterRole | Verb::AlterGroup
-            | Verb::DropUser | Verb::DropRole | Verb::DropGroup => roles::parse::statement(text),
+            Verb::CreateUser
+            | Verb::CreateRole
+            | Verb::CreateGroup
+            | Verb::AlterUser
+            | Verb::AlterRole
+            | Verb::AlterGroup
+            | Verb::DropUser
+            | Verb::DropRole
+            | Verb::DropGroup => roles::parse::statement(text),
             Verb::CreateKey => users::whole(text, users::create_key).map(Self::User),
             Verb::DropKey => users::whole(text, users::drop_key).map(Self::User),
             Verb::Grant | Verb::Revoke => GrantStatement::of(text, names).map(Self::Grant),

@@ -14,7 +14,10 @@ use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, Update, UserChange, definitions::Step},
 };
-use ancho_frontend::{request::{Principal, RequestContext}, service::StatementKind};
+use ancho_frontend::{
+    request::{Principal, RequestContext},
+    service::StatementKind,
+};
 use arrow::{
     array::{ArrayRef, RecordBatch, StringArray, TimestampMillisecondArray},
     datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit},
@@ -223,7 +226,11 @@ fn named_or_current(name: Option<&str>, principal: &Principal) -> Result<String>
     }
 }
 
-pub(super) async fn hashed(password: Update<Password>, parameters: Option<&RecordBatch>, scram: bool) -> Result<Update<Secret>> {
+pub(super) async fn hashed(
+    password: Update<Password>,
+    parameters: Option<&RecordBatch>,
+    scram: bool,
+) -> Result<Update<Secret>> {
     let password = match password {
         Update::Keep => return Ok(Update::Keep),
         Update::Clear => return Ok(Update::Clear),

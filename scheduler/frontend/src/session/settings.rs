@@ -16,7 +16,7 @@ const MAX_SCHEMAS: usize = 32;
 
 /// The settings that a client can change. `schema` is another view of `search_path`, and outside a transaction
 /// `transaction_isolation` is one of `default_transaction_isolation`.
-const VARIABLE: [&str; 13] = [
+const VARIABLE: [&str; 15] = [
     "application_name",
     "client_min_messages",
     "compute_group",
@@ -25,7 +25,9 @@ const VARIABLE: [&str; 13] = [
     "dialect",
     "planning_timeout",
     "result_endpoints",
+    "role",
     "search_path",
+    "session_authorization",
     "short_paths",
     "statement_timeout",
     "timezone",
@@ -33,7 +35,7 @@ const VARIABLE: [&str; 13] = [
 ];
 
 /// Settings that drivers set or read and that cannot change: name, value, and other spellings that mean the same here.
-const FIXED: [(&str, &str, &[&str]); 22] = [
+const FIXED: [(&str, &str, &[&str]); 21] = [
     ("catalog", "ancho", &[]),
     ("bytea_output", "hex", &[]),
     // There are no stored functions, row policies or locks.
@@ -51,7 +53,6 @@ const FIXED: [(&str, &str, &[&str]); 22] = [
     ("jit", "off", &["false", "0"]),
     ("max_identifier_length", "63", &[]),
     ("max_index_keys", "32", &[]),
-    ("role", "none", &[]),
     ("server_encoding", "UTF8", &[]),
     ("server_version", env!("CARGO_PKG_VERSION"), &[]),
     ("server_version_num", "150000", &[]),
@@ -96,6 +97,12 @@ pub struct Settings {
     /// The session's compute group; without it that of the class. The scheduler replaces it by the group that applies.
     #[doc(hidden)]
     pub compute_group: Option<String>,
+    /// That of `SET ROLE`. A client can put any name here, so the scheduler checks it for each statement.
+    #[doc(hidden)]
+    pub role: Option<String>,
+    /// The same for `SET SESSION AUTHORIZATION`.
+    #[doc(hidden)]
+    pub session_authorization: Option<String>,
     dialect: SqlDialect,
     /// That of the front end, to which `RESET` returns.
     default_dialect: SqlDialect,
@@ -197,6 +204,8 @@ impl Settings {
             "search_path" => values::names_text(&self.search_path),
             "short_paths" => values::switch_text(self.short_paths()),
             "timezone" => values::zone_text(self.time_zone.as_deref().unwrap_or("UTC"), self.dialect.is_postgresql()),
+            "role" => self.role.as_deref().unwrap_or("none").to_owned(),
+            "session_authorization" => self.session_authorization.clone().unwrap_or_default(),
             "compute_group" => self.compute_group.clone().unwrap_or_default(),
             "workload_class" => self.workload_class.clone().unwrap_or_default(),
             name => FIXED.iter().find(|fixed| fixed.0 == name).map_or("", |fixed| fixed.1).to_owned(),
@@ -262,6 +271,8 @@ impl Settings {
                     .ok_or_else(|| bad("a time zone such as 'Europe/Madrid' or '+02:00'"))?;
                 self.time_zone = Some(zone).filter(|zone| zone != "UTC");
             }
+            "role" => self.role = value.filter(|v| *v != "none").map(str::to_owned),
+            "session_authorization" => self.session_authorization = value.map(str::to_owned),
             "compute_group" => self.compute_group = value.filter(|v| !v.is_empty()).map(str::to_owned),
             "workload_class" => self.workload_class = value.filter(|v| !v.is_empty()).map(str::to_owned),
             _ => value.map_or(Ok(()), |value| check_fixed(name, value))?,
@@ -280,7 +291,9 @@ impl Settings {
             self.dialect.is_postgresql(),
             self.planning_timeout.is_some(),
             self.result_endpoints.is_some(),
+            self.role.is_some(),
             !self.search_path.is_empty(),
+            self.session_authorization.is_some(),
             self.plans_every_statement,
             self.statement_timeout.is_some(),
             self.time_zone.is_some(),

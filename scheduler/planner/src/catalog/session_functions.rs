@@ -90,7 +90,9 @@ impl SessionFunction {
                 let value = name.map(|name| (self.values.setting)(name)).transpose();
                 if missing_ok { value.unwrap_or_default() } else { value? }
             }
-            "session_user" => (self.values.setting)("session_authorization").ok().or_else(|| Some(self.values.user.clone())),
+            "session_user" => {
+                (self.values.setting)("session_authorization").ok().or_else(|| Some(self.values.user.clone()))
+            }
             _ => Some(self.values.user.clone()),
         }))
     }

@@ -27,16 +27,37 @@ use futures::{FutureExt, future::BoxFuture};
 pub(crate) use self::owners::OwnerStatement;
 use self::parse::RoleSpec;
 use super::users::{Password, hashed};
-use crate::{context::StatementContext, permit::{Need, built_in_role}, write::asked_by};
+use crate::{
+    context::StatementContext,
+    permit::{Need, built_in_role},
+    write::asked_by,
+};
 
 #[derive(Debug, Clone)]
 pub enum RoleStatement {
-    Create { name: String, if_not_exists: bool, options: RoleOptions },
-    Alter { role: RoleSpec, options: RoleOptions },
-    Rename { role: String, to: String },
+    Create {
+        name: String,
+        if_not_exists: bool,
+        options: RoleOptions,
+    },
+    Alter {
+        role: RoleSpec,
+        options: RoleOptions,
+    },
+    Rename {
+        role: String,
+        to: String,
+    },
     /// `ALTER GROUP … ADD USER` and `DROP USER`.
-    Members { role: String, revoke: bool, members: Vec<RoleSpec> },
-    Drop { roles: Vec<String>, if_exists: bool },
+    Members {
+        role: String,
+        revoke: bool,
+        members: Vec<RoleSpec>,
+    },
+    Drop {
+        roles: Vec<String>,
+        if_exists: bool,
+    },
     Owner(OwnerStatement),
 }
 

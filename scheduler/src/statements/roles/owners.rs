@@ -36,11 +36,25 @@ const DATABASE_OWNER: &str = "pg_database_owner";
 
 #[derive(Debug, Clone)]
 pub enum OwnerStatement {
-    Set { object: Object, if_exists: bool, owner: RoleSpec },
+    Set {
+        object: Object,
+        if_exists: bool,
+        owner: RoleSpec,
+    },
     /// Without a name, the schema has that of its owner.
-    CreateSchema { name: Option<String>, if_not_exists: bool, owner: RoleSpec },
-    Reassign { roles: Vec<RoleSpec>, to: RoleSpec },
-    Drop { roles: Vec<RoleSpec>, cascade: bool },
+    CreateSchema {
+        name: Option<String>,
+        if_not_exists: bool,
+        owner: RoleSpec,
+    },
+    Reassign {
+        roles: Vec<RoleSpec>,
+        to: RoleSpec,
+    },
+    Drop {
+        roles: Vec<RoleSpec>,
+        cascade: bool,
+    },
 }
 
 /// What `ALTER` names.
@@ -108,7 +122,11 @@ impl OwnerStatement {
         }
     }
 
-    pub(super) async fn changes(&self, engine: &StatementContext, state: &Arc<ClusterState>) -> Result<Vec<AccessChange>> {
+    pub(super) async fn changes(
+        &self,
+        engine: &StatementContext,
+        state: &Arc<ClusterState>,
+    ) -> Result<Vec<AccessChange>> {
         let (access, request, mut changes) = (engine.access(state)?, &engine.request, Vec::new());
         match self {
             Self::Set { object, if_exists, owner } => {
@@ -175,7 +193,12 @@ fn new_owner(
         engine.request.notices.add(format!("role {name} was created automatically, without a login"));
         changes.push(new_user(&name, None, None));
         let role = name.clone();
-        changes.push(AccessChange::Attributes { role, can_login: Some(false), inherits: None, bypasses_policies: None });
+        changes.push(AccessChange::Attributes {
+            role,
+            can_login: Some(false),
+            inherits: None,
+            bypasses_policies: None,
+        });
     }
     Ok(name)
 }
@@ -201,10 +224,11 @@ fn check_transfer(state: &ClusterState, access: &Access, object: &Owned, owner: 
     }
     require_member(state, access, owner)?;
     match object.schema() {
-        Some(schema) => state.access_of(owner).unless(
-            state.access_of(owner).holds_on_schema(Privilege::Create, schema),
-            || format!("CREATE on schema {schema} to own {object}"),
-        ),
+        Some(schema) => {
+            state.access_of(owner).unless(state.access_of(owner).holds_on_schema(Privilege::Create, schema), || {
+                format!("CREATE on schema {schema} to own {object}")
+            })
+        }
         None => access.require_role(Role::Write, "handing over a schema"),
     }
 }
@@ -223,7 +247,9 @@ impl Object {
             Self::Table(name) if state.has_relation(name) => Ok(Owned::Table(name.clone())),
             Self::Table(name) => present(Owned::Sequence(name.clone()))
                 .or_else(|_| existing(state, name).map(|_| Owned::Table(name.clone()))),
-            Self::View(name) if state.has_relation(name) && state.view(name).is_none() => Err(wrong_kind(name, "a view")),
+            Self::View(name) if state.has_relation(name) && state.view(name).is_none() => {
+                Err(wrong_kind(name, "a view"))
+            }
             Self::MaterializedView(name) if state.has_relation(name) && !state.is_materialized_view(name) => {
                 Err(wrong_kind(name, "a materialized view"))
             }
@@ -231,7 +257,9 @@ impl Object {
             Self::Sequence(name) if state.has_relation(name) => Err(wrong_kind(name, "a sequence")),
             Self::Sequence(name) => present(Owned::Sequence(name.clone())),
             Self::Type(name) => present(Owned::Type(name.clone())).map_err(|e| e.refined(Refinement::UnknownObject)),
-            Self::Schema(name) => present(Owned::Schema(name.clone())).map_err(|e| e.refined(Refinement::UnknownSchema)),
+            Self::Schema(name) => {
+                present(Owned::Schema(name.clone())).map_err(|e| e.refined(Refinement::UnknownSchema))
+            }
             Self::Function(function) => {
                 let found = function.resolve(engine, state, false).boxed().await?;
                 found.map(Owned::Function).ok_or_else(|| Error::internal("a function was found without a signature"))

@@ -96,7 +96,8 @@ pub(in crate::statements) fn statement(text: &Text) -> Result<Statement> {
         (Err(Wrong::Unsupported(why)), _) => Err(Error::unsupported(why)),
         (Err(Wrong::Expected(_)), Some(Err(error))) => Err(error.in_postgresql(Condition::Syntax)),
         (Err(Wrong::Expected(what)), _) => {
-            Err(Error::invalid(format!("syntax error, expected {what}; write {}", verb.syntax())).with(Condition::Syntax))
+            Err(Error::invalid(format!("syntax error, expected {what}; write {}", verb.syntax()))
+                .with(Condition::Syntax))
         }
     }
 }

@@ -33,6 +33,7 @@ impl StatementContext {
                     .refined(Refinement::ActiveTransaction))
             }
             (SessionCommand::DiscardAll, None) => {
+                self.reset_role()?;
                 self.drop_temporary().await?;
                 self.session()?.deallocate(&Deallocate::All)?;
                 self.reset_all()

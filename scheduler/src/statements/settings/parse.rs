@@ -60,6 +60,9 @@ fn setting(tokens: &[Token<'_>]) -> Result<&'static str> {
     if is(tokens, &["time", "zone"]) {
         return Ok("timezone");
     }
+    if is(tokens, &["session", "authorization"]) {
+        return Ok("session_authorization");
+    }
     if is(tokens, &["transaction", "isolation", "level"]) {
         return Ok("transaction_isolation");
     }
@@ -79,16 +82,8 @@ fn parse_set(tokens: &[Token<'_>]) -> Result<SettingStatement> {
             other => other,
         });
     }
-    // A session's user never changes.
-    if is(tokens, &["session", "authorization", "default"]) {
-        return Ok(SettingStatement::SetModes(Vec::new()));
-    }
-    for scope in ["GLOBAL", "ROLE"] {
-        if after(tokens, &[scope]).is_some() {
-            return Err(Error::unsupported(format!(
-                "SET {scope} is not supported; SET changes settings of the session"
-            )));
-        }
+    if after(tokens, &["global"]).is_some() {
+        return Err(Error::unsupported("SET GLOBAL is not supported; SET changes settings of the session"));
     }
     if let Some(modes) = after(tokens, &["transaction"]) {
         return transaction_modes(["transaction_isolation", "transaction_read_only"], modes);
@@ -104,6 +99,12 @@ fn parse_set(tokens: &[Token<'_>]) -> Result<SettingStatement> {
         ("timezone", after(values, &["="]).or_else(|| after(values, &["to"])).unwrap_or(values))
     } else if let Some(at) = operator {
         (setting(&tokens[..at])?, &tokens[at + 1..])
+    } else if let Some(values) = after(tokens, &["role"]) {
+        ("role", values)
+    } else if let Some(values) =
+        after(tokens, &["authorization"]).or_else(|| after(tokens, &["session", "authorization"]))
+    {
+        ("session_authorization", values)
     } else if let Some(values) = after(tokens, &["names"]) {
         ("client_encoding", values)
     } else if let Some(values) = after(tokens, &["schema"]) {
