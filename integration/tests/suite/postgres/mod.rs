@@ -1,4 +1,5 @@
 //! The PostgreSQL protocol, its catalog and its dialect.
+mod alterations;
 mod casts;
 mod catalog;
 mod dialect;

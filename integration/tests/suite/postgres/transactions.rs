@@ -18,7 +18,7 @@ use tokio_postgres::Client;
 use super::harness::{connect, rows, sqlstate};
 
 /// Runs the lines of a script on Ancho and on PostgreSQL.
-async fn compare(script: &str) -> Result<()> {
+pub(super) async fn compare(script: &str) -> Result<()> {
     let _turn = turns::shared().await?;
     let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().start(), Postgres::start())?;
     let (ours, theirs) = (connect(&cluster.postgres_url()).await?, postgres.connect().await?);
@@ -87,11 +87,8 @@ fn others_see_ddl_only_after_its_commit_and_lose_no_rows() {
             expect(&one, "COMMIT", "40001").await?;
         }
         for ddl in [
-            "ALTER TABLE t ADD COLUMN c INT",
-            "ALTER TABLE t ADD CHECK (k > 0)",
+            "ALTER TABLE t PARTITION BY (bucket(2, k))",
             "DROP TABLE t PURGE",
-            "CREATE TABLE n (a INT); COMMENT ON COLUMN n.a IS 'x'; ALTER TABLE n RENAME a TO b",
-            "CREATE TABLE n (a INT); SAVEPOINT s; ALTER TABLE n ALTER a SET DEFAULT 1; RELEASE s; ALTER TABLE n ADD b INT",
         ] {
             expect(&one, &format!("BEGIN; {ddl}"), "25001").await?;
             rows(&one, "ROLLBACK").await?;
