@@ -25,7 +25,8 @@ use super::{
 };
 
 const VERSION: &str = "SELECT version FROM system.tables WHERE table_name = 't'";
-const COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_name = 't' ORDER BY ordinal_position";
+const COLUMNS: &str =
+    "SELECT column_name FROM information_schema.columns WHERE table_name = 't' ORDER BY ordinal_position";
 
 /// Runs statements, each with its rows, or its SQLSTATE after `!`.
 async fn check(steps: &[(&Client, &str, &str)]) -> Result<()> {

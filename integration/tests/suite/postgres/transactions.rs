@@ -86,10 +86,7 @@ fn others_see_ddl_only_after_its_commit_and_lose_no_rows() {
             rows(&other, second).await?;
             expect(&one, "COMMIT", "40001").await?;
         }
-        for ddl in [
-            "ALTER TABLE t PARTITION BY (bucket(2, k))",
-            "DROP TABLE t PURGE",
-        ] {
+        for ddl in ["ALTER TABLE t PARTITION BY (bucket(2, k))", "DROP TABLE t PURGE"] {
             expect(&one, &format!("BEGIN; {ddl}"), "25001").await?;
             rows(&one, "ROLLBACK").await?;
         }
