@@ -243,7 +243,8 @@ fn comment_target(kind: &CommentObject, name: &ObjectName, names: &Names<'_>) ->
             CommentTarget::Column(relation(&table, names)?, column)
         }
         other => {
-            let text = format!("COMMENT ON {other} is not supported; TABLE, VIEW, COLUMN and SCHEMA are");
+            let text =
+                format!("COMMENT ON {other} is not supported; TABLE, VIEW, COLUMN, INDEX, CONSTRAINT and SCHEMA are");
             return Err(Error::unsupported(text));
         }
     })

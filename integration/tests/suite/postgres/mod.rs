@@ -3,6 +3,7 @@ mod alterations;
 mod casts;
 mod catalog;
 mod dialect;
+mod dumps;
 pub(crate) mod harness;
 mod infinity;
 mod mistakes;

@@ -61,6 +61,11 @@ fn materialized_views_give_the_answers_of_postgresql() {
 }
 
 #[test]
+fn indexes_and_tuning_give_the_answers_of_postgresql() {
+    run(compare(include_str!("indexes.sql")));
+}
+
+#[test]
 fn functions_give_the_answers_of_postgresql() {
     run(compare(include_str!("functions.sql")));
 }

@@ -36,6 +36,9 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
     }
     let creates_table = words.first().is_some_and(|first| is(first, &["create"]))
         && words.iter().take(6).take_while(|word| !is(word, &["view"])).any(|word| is(word, &["table"]));
+    if creates_table {
+        blank_placement(&mut words);
+    }
     match words.as_mut_slice() {
         [comment, .., text] if is(comment, &["comment"]) => {
             if let Token::DollarQuotedString(quoted) = &**text {
@@ -52,5 +55,25 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
             }
         }
         _ => {}
+    }
+}
+
+/// Removes what says where PostgreSQL stores a table, after its list of columns.
+fn blank_placement(words: &mut [&mut Token]) {
+    let (mut depth, mut has_columns) = (0, false);
+    for at in 1..words.len() {
+        let (first, second) = (&*words[at - 1], &*words[at]);
+        depth += i32::from(*first == Token::LParen) - i32::from(*first == Token::RParen);
+        has_columns |= *first == Token::RParen;
+        let clause = match depth {
+            0 if is(first, &["as"]) => return,
+            0 if has_columns && is(first, &["tablespace"]) && matches!(second, Token::Word(_)) => "TABLESPACE",
+            0 if has_columns && is(first, &["using"]) && is(second, &["heap"]) => "USING heap",
+            0 if has_columns && is(first, &["without"]) && is(second, &["oids"]) => "WITHOUT OIDS",
+            _ => continue,
+        };
+        note(clause);
+        *words[at - 1] = BLANK;
+        *words[at] = BLANK;
     }
 }

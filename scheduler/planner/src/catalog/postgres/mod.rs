@@ -3,6 +3,7 @@
 //! Only a statement that names one of them is planned in a session that has them.
 mod access_lists;
 mod dead_branches;
+mod default_text;
 mod dependencies;
 mod functions;
 mod indexes;

@@ -1,0 +1,43 @@
+//! Defaults that are constants, as PostgreSQL prints them. Migration tools compare that text with their models.
+use ancho_common::{
+    postgres::{Base, PgType},
+    sql_text::significant,
+};
+
+const CLOCKS: [&str; 5] = ["CURRENT_TIMESTAMP", "CURRENT_DATE", "CURRENT_TIME", "LOCALTIMESTAMP", "LOCALTIME"];
+
+/// The text of a default for a column of this type. Anything but a constant or a clock stays as it was written.
+pub(super) fn shown(sql: &str, column: PgType) -> String {
+    let upper = sql.to_ascii_uppercase();
+    match upper.as_str() {
+        "TRUE" | "FALSE" | "NOW()" => sql.to_ascii_lowercase(),
+        clock if CLOCKS.contains(&clock) => upper.clone(),
+        _ if sql.starts_with('-') && sql.parse::<i32>().is_ok() => format!("'{sql}'::integer"),
+        _ => of_string(sql, column).unwrap_or_else(|| sql.to_owned()),
+    }
+}
+
+/// `None` unless it is a string, with or without a cast to a built-in type.
+fn of_string(sql: &str, column: PgType) -> Option<String> {
+    let literal = significant(sql).next().filter(|first| first.start == 0)?.text;
+    let value = literal.strip_prefix('\'')?.strip_suffix('\'')?;
+    let pg_type = match &sql[literal.len()..] {
+        "" => column,
+        rest => PgType::from_name(&rest.strip_prefix("::")?.to_ascii_lowercase())?,
+    };
+    let is_unsigned = value.starts_with(|first: char| first.is_ascii_digit());
+    Some(match pg_type.base {
+        _ if pg_type.array => format!("{literal}::{}", pg_type.sql_name(-1)),
+        Base::Int4 if is_unsigned && value.parse::<i32>().is_ok() => value.to_owned(),
+        Base::Numeric if is_unsigned && value.contains('.') && value.parse::<f64>().is_ok() => value.to_owned(),
+        Base::Bool => match value.to_ascii_lowercase().as_str() {
+            "1" | "t" | "true" | "y" | "yes" | "on" => "true".to_owned(),
+            "0" | "f" | "false" | "n" | "no" | "off" => "false".to_owned(),
+            _ => return None,
+        },
+        // `character` would have the length 1.
+        Base::BpChar if sql == literal || sql.ends_with("bpchar") => format!("{literal}::bpchar"),
+        Base::BpChar | Base::Char => return None,
+        _ => format!("{literal}::{}", pg_type.sql_name(-1)),
+    })
+}
