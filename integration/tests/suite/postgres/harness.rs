@@ -6,8 +6,12 @@ use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 use crate::python::python_in;
 
-const REQUIREMENTS: &str = include_str!("../../../python/postgres-client-requirements.txt");
-const ADBC_REQUIREMENTS: &str = include_str!("../../../python/postgres-adbc-requirements.txt");
+/// The name of a Python environment, and its pinned packages.
+pub(crate) type Packages = (&'static str, &'static str);
+
+pub(crate) const CLIENTS: Packages =
+    ("postgres-clients", include_str!("../../../python/postgres-client-requirements.txt"));
+const ADBC: Packages = ("postgres-adbc", include_str!("../../../python/postgres-adbc-requirements.txt"));
 
 pub(crate) async fn connect(url: &str) -> Result<Client, tokio_postgres::Error> {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
@@ -37,13 +41,17 @@ pub(crate) async fn sqlstate(client: &Client, sql: &str) -> String {
 
 /// Runs a module of `python/postgres_clients/` against a new cluster and a new PostgreSQL, and compares.
 pub(crate) async fn compare_client(module: &str) -> Result<()> {
+    compare_client_in(if module == "adbc" { ADBC } else { CLIENTS }, module, &[]).await
+}
+
+/// The same with other packages, and with further arguments for the module.
+pub(crate) async fn compare_client_in((name, packages): Packages, module: &str, arguments: &[&str]) -> Result<()> {
     let _turn = turns::shared().await?;
-    let (name, packages) =
-        if module == "adbc" { ("postgres-adbc", ADBC_REQUIREMENTS) } else { ("postgres-clients", REQUIREMENTS) };
     let python = tokio::task::spawn_blocking(move || PythonEnv::ensure_cached(name, packages)).await??;
     let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().start(), Postgres::start())?;
     postgres.execute("CREATE DATABASE ancho").await?;
     let reference = format!("postgresql://postgres@127.0.0.1:{}/ancho", postgres.port());
-    python_in(&python, &["postgres_clients", module, &cluster.postgres_url(), &reference]).await?;
+    let url = cluster.postgres_url();
+    python_in(&python, &[&["postgres_clients", module, &url, &reference], arguments].concat()).await?;
     cluster.stop().await
 }

@@ -13,6 +13,7 @@ mod protocol;
 mod query_forms;
 mod raw;
 mod schema_scripts;
+mod tools;
 mod transactions;
 mod user_names;
 mod values;

@@ -1,0 +1,1 @@
+"""A Django project with the built-in apps and one of its own."""

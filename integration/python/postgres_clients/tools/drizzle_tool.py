@@ -1,0 +1,9 @@
+"""Drizzle, by the script `drizzle_scenario.cjs`."""
+
+from .. import Observations
+from . import catalog, node
+
+
+def observe(url: str, modules: str) -> Observations:
+    yield from node("drizzle_scenario.cjs", modules, url)
+    yield from catalog(url)

@@ -1,0 +1,3 @@
+ALTER TABLE parcels ADD COLUMN lost BOOLEAN;
+DELETE FROM parcels WHERE grams < 100;
+ALTER TABLE parcels ADD CONSTRAINT light CHECK (grams < 1000);
