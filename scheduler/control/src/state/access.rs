@@ -479,6 +479,21 @@ impl ClusterState {
         self.assemble(name, role, self.has_role(name), Vec::new())
     }
 
+    fn hide_column_comments(&mut self, access: &Access) {
+        let names: Vec<_> = self.tables.values().map(|table| (table.id, table.name.clone())).collect();
+        let objects = self.objects_mut();
+        for (id, name) in names.iter().filter(|(_, name)| !access.sees_all_columns(name)) {
+            if let Some(comments) = objects.comments.get_mut(id) {
+                comments.columns.retain(|column, _| access.sees_column(name, column));
+            }
+        }
+        let views = objects.views.values_mut().flat_map(|views| views.values_mut());
+        for view in views.filter(|view| access.sees(&view.name) && !access.sees_all_columns(&view.name)) {
+            let name = view.name.clone();
+            Arc::make_mut(view).comments.columns.retain(|column, _| access.sees_column(&name, column));
+        }
+    }
+
     /// The part of the state that system tables and listings may show a user who is not an admin.
     #[must_use]
     pub fn visible_to(&self, access: &Access) -> Self {
@@ -491,6 +506,7 @@ impl ClusterState {
         if !access.has_role(Role::Read) {
             visible.awaited.retain(|name, _| sees(&TableName::of_dataset(name)));
             visible.undo.dropped.retain(|_, dropped| dropped.is_managed_by(access));
+            visible.hide_column_comments(access);
             let objects = visible.objects_mut();
             objects.schemas.retain(|schema, _| access.sees_schema(schema));
             objects.views.values_mut().for_each(|views| views.retain(|_, view| sees(&view.name)));

@@ -162,7 +162,9 @@ impl ClusterState {
         for function in self.functions() {
             all.extend(function.owner.as_deref().map(|owner| (Owned::Function(function.signature()), owner)));
         }
-        let recorded = self.accounts.owners.iter().filter(|(_, owner)| *owner != NOBODY);
+        // A sequence that has come to belong to a column has the owner of its table.
+        let counts = |object: &Owned| !matches!(object, Owned::Sequence(_)) || self.has_owned(object);
+        let recorded = self.accounts.owners.iter().filter(|(object, owner)| *owner != NOBODY && counts(object));
         all.extend(recorded.map(|(object, owner)| (object.clone(), owner)));
         all
     }
@@ -258,12 +260,13 @@ impl ClusterState {
     pub(super) fn drop_owned(&mut self, roles: &BTreeSet<String>, cascade: bool, revokes: bool) -> Result<()> {
         self.check_roles(roles)?;
         let (mut relations, mut functions, mut schemas) = (Vec::new(), BTreeSet::new(), Vec::new());
+        let mut others = Vec::new();
         for object in self.owned_by(roles) {
             match object {
                 Owned::Table(name) => relations.push(name),
                 Owned::Function(signature) => drop(functions.insert(signature)),
                 Owned::Schema(name) => schemas.push(name),
-                Owned::Sequence(_) | Owned::Type(_) => {}
+                other => others.push(other),
             }
         }
         let dependents = self.views_dropped_with(&relations, DropBehavior::Cascade)?;
@@ -280,6 +283,9 @@ impl ClusterState {
         self.change_functions(FunctionChange::Drop { functions, if_exists: true, cascade })?;
         for object in self.owned_by(roles) {
             self.drop_sequence_or_type(&object)?;
+        }
+        for object in &others {
+            self.drop_sequence_or_type(object)?;
         }
         self.change_objects(ObjectChange::DropSchemas { names: schemas, if_exists: true, cascade })?;
         self.forget_grants_on_dropped();

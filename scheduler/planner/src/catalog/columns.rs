@@ -8,7 +8,7 @@ use ancho_common::{
     tree::PlanTree,
 };
 use ancho_control::state::{
-    ClusterState, TableName,
+    Access, ClusterState, TableName,
     functions::{Function, Volatility},
 };
 use arrow::{
@@ -51,7 +51,13 @@ pub(super) async fn fill(session: &SessionState, plan: LogicalPlan) -> Result<Lo
             vec![("column_default", defaults(state)?), ("is_nullable", keys(state)), ("data_type", text_types(state))];
         additions.retain(|(_, texts)| !texts.is_empty());
     }
-    if additions.is_empty() {
+    // Only a grant on a column shows a table without all its columns.
+    let has_column_grants = session
+        .config()
+        .get_extension::<Topology>()
+        .is_some_and(|topology| topology.state.column_grants().next().is_some());
+    let restricted = session.config().get_extension::<Guard>().filter(|_| has_column_grants);
+    if additions.is_empty() && restricted.is_none() {
         sources.remove("columns");
     }
     if sources.is_empty() {
@@ -64,6 +70,9 @@ pub(super) async fn fill(session: &SessionState, plan: LogicalPlan) -> Result<Lo
             for batch in &mut rows {
                 *batch = filled(batch, target, texts)?;
             }
+        }
+        if let Some(guard) = restricted.as_ref().filter(|_| *view == "columns") {
+            rows = rows.iter().map(|batch| without_hidden(batch, guard.access())).collect::<DfResult<_>>()?;
         }
         if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| *view == "routines") {
             let guard = session.config().get_extension::<Guard>();
@@ -82,6 +91,18 @@ pub(super) async fn fill(session: &SessionState, plan: LogicalPlan) -> Result<Lo
         Ok(Transformed::new_transformed(LogicalPlan::TableScan(scan), source.is_some()))
     });
     Ok(replaced.data()?)
+}
+
+/// The rows of `columns` without those on which the user has no privilege.
+fn without_hidden(batch: &RecordBatch, access: &Access) -> DfResult<RecordBatch> {
+    let texts = |name: &str| batch.schema().index_of(name).map(|at| batch.column(at).as_string::<i32>());
+    let (schemas, tables, columns) = (texts("table_schema")?, texts("table_name")?, texts("column_name")?);
+    let is_shown = (0..batch.num_rows()).map(|row| {
+        let name = TableName { schema: schemas.value(row).to_owned(), table: tables.value(row).to_owned() };
+        // System tables are listed without a grant.
+        Some(!access.sees(&name) || access.sees_column(&name, columns.value(row)))
+    });
+    Ok(arrow::compute::filter_record_batch(batch, &is_shown.collect::<BooleanArray>())?)
 }
 
 /// The rows of functions in the language SQL.

@@ -79,7 +79,11 @@ pub(crate) async fn plan_for(
 ) -> Result<LogicalPlan> {
     let has_views = views::prepare(session, &mut statement).await?;
     let key = described::key(session, &statement);
-    let plan = plan_tagged(session, statement, "", is_for_client).await?;
+    let shown = described::shown_columns(session, &statement);
+    let mut plan = plan_tagged(session, statement, "", is_for_client).await?;
+    if let Some(shown) = shown {
+        plan = described::with_only(plan, &shown)?;
+    }
     if let Some(key) = key {
         return described::with_key(plan, &key);
     }

@@ -1,4 +1,4 @@
-//! `system.grants`: the role and the privileges of each user.
+//! `system.grants`: the roles and the privileges of each user.
 use std::collections::BTreeSet;
 
 use ancho_common::{clock::now_ms, release::ClusterVersion};
@@ -37,6 +37,18 @@ pub(super) fn columns(state: &ClusterState) -> Columns {
     }
     let readers = state.file_readers().filter(|_| state.cluster_version() >= ClusterVersion::V3);
     let files = readers.map(|user| [Some(user), Some("files"), None, None, Some("READ FILES")]);
-    let rows: Vec<[Option<&str>; 5]> = roles.chain(privileges).chain(remembered).chain(files).collect();
+    // The table keeps its five columns, so these name the role or the column beside the privilege.
+    let members = state.memberships().map(|(member, role, is_admin)| {
+        [Some(member), Some(if is_admin { "role with admin option" } else { "role" }), None, None, Some(role)]
+    });
+    let on_columns: Vec<_> = state
+        .column_grants()
+        .map(|(table, own)| (table, own, format!("{} ({})", own.privilege.name(), own.column)))
+        .collect();
+    let columns = on_columns.iter().map(|(table, grant, shown)| {
+        [grant.grantee.as_str(), "column", table.schema.as_str(), table.table.as_str(), shown.as_str()].map(Some)
+    });
+    let rows: Vec<[Option<&str>; 5]> =
+        roles.chain(members).chain(privileges).chain(columns).chain(remembered).chain(files).collect();
     text_columns(COLUMNS, &rows)
 }

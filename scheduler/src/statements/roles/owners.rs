@@ -130,6 +130,16 @@ impl OwnerStatement {
         let (access, request, mut changes) = (engine.access(state)?, &engine.request, Vec::new());
         match self {
             Self::Set { object, if_exists, owner } => {
+                if let Object::Table(name) | Object::Sequence(name) = object
+                    && let Some(column) = state.sequence_named(name).and_then(|sequence| sequence.column)
+                {
+                    let table = Owned::Table(column.table_name);
+                    access.unless(state.is_owner(&access, &table), || format!("to own {table}"))?;
+                    if state.owner(&table).unwrap_or(ADMIN) == owner.resolve(request) {
+                        return Ok(changes);
+                    }
+                    return Err(Error::unsupported(format!("sequence {name} has the owner of {table}; change that")));
+                }
                 let object = match object.find(engine, state).boxed().await {
                     Err(missing) if *if_exists && missing.kind == ancho_common::error::ErrorKind::NotFound => {
                         request.notices.add(format!("{}, skipping", missing.message));

@@ -127,7 +127,8 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         | "pg_opclass_is_visible"
         | "pg_operator_is_visible"
         | "pg_statistics_obj_is_visible" => scalar(1..=1, Bool, |_, _| Ok(true.into())),
-        "has_table_privilege" | "has_any_column_privilege" => scalar(2..=3, Bool, privileges::on_table),
+        "has_table_privilege" => scalar(2..=3, Bool, privileges::on_table),
+        "has_any_column_privilege" => scalar(2..=3, Bool, privileges::on_any_column),
         // Everyone may call every function.
         "has_function_privilege" => scalar(2..=3, Bool, |_, _| Ok(true.into())),
         "has_column_privilege" => scalar(3..=4, Bool, privileges::on_column),

@@ -6,11 +6,10 @@ use std::{
 
 use ancho_common::{
     error::Result,
-    identity::Role,
     postgres::{Base, PgType},
 };
 use ancho_control::state::{
-    Access, ClusterState, ForeignKey, IdentityKind, Sequence, TableName,
+    Access, ClusterState, ForeignKey, IdentityKind, Owned, Sequence, TableName,
     details::{Details, IndexForm},
     functions::Function,
     is_internal_schema,
@@ -41,6 +40,8 @@ pub(super) struct Catalog {
     pub roles: BTreeMap<String, u32>,
     /// The owner of what has none: the user, in a cluster without users.
     pub default_owner: u32,
+    /// Those that are recorded, and that the user sees.
+    pub owners: BTreeMap<Owned, u32>,
     pub relations: BTreeMap<u32, Relation>,
     pub by_name: BTreeMap<TableName, u32>,
     pub constraints: BTreeMap<u32, Constraint>,
@@ -115,6 +116,7 @@ impl Catalog {
             schemas: built_in.into_iter().map(|(name, oid)| (name.to_owned(), oid)).collect(),
             roles: BTreeMap::from([("pg_database_owner".to_owned(), DATABASE_OWNER)]),
             default_owner: DATABASE_OWNER,
+            owners: BTreeMap::new(),
             relations: BTreeMap::new(),
             by_name: BTreeMap::new(),
             constraints: BTreeMap::new(),
@@ -128,16 +130,7 @@ impl Catalog {
                 catalog.schemas.insert(name.to_owned(), oid);
             }
         }
-        let is_admin = catalog.access.has_role(Role::Admin);
-        for name in state.users().map(|(name, _)| name).filter(|_| is_admin).chain([&scope.user]) {
-            if !catalog.roles.contains_key(name) {
-                let oid = catalog.new_oid("role", 0, name);
-                catalog.roles.insert(name.clone(), oid);
-            }
-        }
-        if is_admin && state.users().next().is_none() {
-            catalog.default_owner = catalog.roles[&scope.user];
-        }
+        catalog.add_roles();
         catalog.add_relations(&state)?;
         for function in state.functions() {
             if let Some(schema) = catalog.schemas.get(&function.name.schema).copied() {
@@ -163,7 +156,8 @@ impl Catalog {
     }
 
     pub fn schema_owner(&self, schema: u32) -> u32 {
-        if schema == PUBLIC_OID { DATABASE_OWNER } else { self.default_owner }
+        let recorded = self.schema_name(schema).and_then(|name| self.owners.get(&Owned::Schema(name.clone())));
+        recorded.copied().unwrap_or(if schema == PUBLIC_OID { DATABASE_OWNER } else { self.default_owner })
     }
 
     pub fn role_name(&self, oid: u32) -> Option<&String> {

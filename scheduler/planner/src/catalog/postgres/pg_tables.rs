@@ -1,10 +1,7 @@
 //! The rows of `pg_catalog`. Tables that are not named here have none.
 use std::collections::{HashMap, HashSet};
 
-use ancho_common::{
-    identity::Role,
-    postgres::{Base, PgType},
-};
+use ancho_common::postgres::{Base, PgType};
 use ancho_control::state::{
     IdentityKind,
     details::{METHODS, ReplicaIdentity},
@@ -12,14 +9,14 @@ use ancho_control::state::{
 
 use super::{
     dependencies::{self, PG_CLASS, PG_CONSTRAINT, PG_NAMESPACE},
+    granted::Granted,
     indexes,
     lookups::{function_oid, type_functions},
     model::{
         Catalog, DATABASE_OID, DATABASE_OWNER, Kind, PG_CATALOG_OID, Rule, action, collation, deferral, hashed_oid,
     },
-    privileges,
     provider::{Rows, row},
-    routines,
+    roles, routines,
 };
 use crate::catalog::CATALOG;
 
@@ -61,8 +58,10 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
         "pg_description" => descriptions(catalog, rows),
         "pg_language" => row!(rows, oid: routines::SQL, lanname: "sql", lanowner: DATABASE_OWNER, lanpltrusted: true),
         "pg_namespace" => {
+            let grants = Granted::of(catalog);
             for (name, oid) in &catalog.schemas {
-                row!(rows, oid: *oid, nspname: name, nspowner: catalog.schema_owner(*oid));
+                let owner = catalog.schema_owner(*oid);
+                row!(rows, oid: *oid, nspname: name, nspowner: owner, nspacl: grants.schema_list(name, owner));
             }
         }
         "pg_proc" => {
@@ -72,7 +71,9 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
             }
             routines::fill(catalog, rows);
         }
-        "pg_roles" | "pg_user" => roles(table, catalog, rows),
+        "pg_roles" | "pg_authid" | "pg_user" | "pg_shadow" | "pg_group" | "pg_auth_members" => {
+            roles::fill(table, catalog, rows)
+        }
         "pg_settings" => {
             for (name, value) in catalog.connection.iter().flat_map(|connection| (connection.settings)()) {
                 row!(rows, name: name, setting: value, vartype: "string");
@@ -90,7 +91,7 @@ fn indexed_tables(catalog: &Catalog) -> HashSet<u32> {
 }
 
 fn classes(catalog: &Catalog, rows: &mut Rows) {
-    let (indexed, grants) = (indexed_tables(catalog), privileges::granted(catalog));
+    let (indexed, grants) = (indexed_tables(catalog), Granted::of(catalog));
     let (mut checks, mut linked) = (HashMap::<u32, usize>::new(), HashSet::<u32>::new());
     for constraint in catalog.constraints.values() {
         match &constraint.rule {
@@ -131,7 +132,7 @@ fn classes(catalog: &Catalog, rows: &mut Rows) {
             relkind: kind, relnatts: relation.columns.len(), relchecks: checks.get(oid).copied().unwrap_or(0),
             relhastriggers: linked.contains(oid), relispopulated: relation.is_populated,
             relreplident: identity, reloptions: options.filter(|options| !options.is_empty()).cloned(),
-            relacl: grants.get(oid).map(|grants| privileges::acl(catalog, relation, grants)));
+            relacl: grants.relation_list(relation));
     }
 }
 
@@ -171,8 +172,9 @@ fn relations_of_one_kind(name: &str, catalog: &Catalog, rows: &mut Rows) {
 }
 
 fn attributes(catalog: &Catalog, rows: &mut Rows) {
+    let grants = Granted::of(catalog);
     for (oid, relation) in &catalog.relations {
-        for (at, column) in relation.columns.iter().enumerate() {
+        for (at, column) in relation.columns.iter().enumerate().filter(|(_, own)| catalog.sees_column(relation, own)) {
             let identity = column.identity.map_or("", |(kind, _)| if kind == IdentityKind::Always { "a" } else { "d" });
             let pg_type = column.pg_type;
             let tuning = catalog.details.get(oid).and_then(|details| details.columns.get(&column.name));
@@ -185,7 +187,7 @@ fn attributes(catalog: &Catalog, rows: &mut Rows) {
                 attstorage: tuning.and_then(|tuning| tuning.storage).unwrap_or_else(|| storage(pg_type)),
                 attnotnull: column.not_null, atthasdef: column.expression().is_some(),
                 attidentity: identity, attgenerated: if column.generated.is_some() { "s" } else { "" },
-                attislocal: true, attcollation: collation(pg_type));
+                attacl: grants.column_list(relation, column), attislocal: true, attcollation: collation(pg_type));
         }
     }
 }
@@ -193,7 +195,7 @@ fn attributes(catalog: &Catalog, rows: &mut Rows) {
 fn defaults(catalog: &Catalog, rows: &mut Rows) {
     for (oid, relation) in &catalog.relations {
         for (at, column) in relation.columns.iter().enumerate() {
-            if let Some(sql) = column.expression() {
+            if let Some(sql) = column.expression().filter(|_| catalog.sees_column(relation, column)) {
                 row!(rows, oid: hashed_oid("default", *oid, &column.name), adrelid: *oid, adnum: at + 1, adbin: sql);
             }
         }
@@ -236,21 +238,11 @@ fn descriptions(catalog: &Catalog, rows: &mut Rows) {
         }
     }
     for (oid, relation) in &catalog.relations {
-        let comments = [&relation.comment].into_iter().chain(relation.columns.iter().map(|column| &column.comment));
+        let of_columns =
+            relation.columns.iter().map(|own| if catalog.sees_column(relation, own) { &own.comment } else { &None });
+        let comments = [&relation.comment].into_iter().chain(of_columns);
         for (position, text) in comments.enumerate().filter(|(_, text)| text.is_some()) {
             row!(rows, objoid: *oid, classoid: PG_CLASS, objsubid: position, description: text.as_ref());
-        }
-    }
-}
-
-fn roles(table: &str, catalog: &Catalog, rows: &mut Rows) {
-    for (name, oid) in &catalog.roles {
-        let (is_admin, is_user) = (catalog.access_of(name).has_role(Role::Admin), *oid != DATABASE_OWNER);
-        if table == "pg_roles" {
-            row!(rows, oid: *oid, rolname: name, rolsuper: is_admin, rolinherit: true, rolcreaterole: is_admin,
-                rolcanlogin: is_user, rolconnlimit: -1_i32, rolpassword: "********");
-        } else if is_user {
-            row!(rows, usename: name, usesysid: *oid, usesuper: is_admin, passwd: "********");
         }
     }
 }

@@ -1,8 +1,6 @@
 //! Turns the tables and views that a user sees into relations and constraints.
-use std::collections::BTreeMap;
-
 use ancho_common::{alter::visible, dialect::SqlDialect, error::Result, spec::settings::keeps_repeats};
-use ancho_control::state::{ClusterState, Comments, Privilege, Securable, Table, TableName, details::IndexForm};
+use ancho_control::state::{ClusterState, Comments, Owned, Table, TableName, details::IndexForm};
 use arrow::datatypes::Schema;
 
 use super::{
@@ -17,17 +15,9 @@ impl Catalog {
             let kind = if layout.is_view { Kind::View(None) } else { Kind::Table { rows: 0, bytes: 0 } };
             self.add(relation(layout.oid, &name, kind, DATABASE_OWNER, &layout.columns, None));
         }
-        let mut owners = BTreeMap::new();
-        for (user, object, privilege) in state.grants() {
-            if let (Securable::Table(name), Privilege::Owner, Some(role)) = (object, privilege, self.roles.get(user)) {
-                owners.insert(name.clone(), *role);
-            }
-        }
-        let unknown = self.default_owner;
-        let owner = |name: &TableName| owners.get(name).copied().unwrap_or(unknown);
         let tables: Vec<_> = state.listed().filter(|table| self.sees(&table.name)).collect();
         for table in &tables {
-            self.add_table(table, owner(&table.name), state.comments(table))?;
+            self.add_table(table, self.owner_of(&Owned::Table(table.name.clone())), state.comments(table))?;
         }
         for table in &tables {
             self.add_foreign_keys(state, table);
@@ -36,7 +26,8 @@ impl Catalog {
             if self.sees(&view.name) {
                 let oid = self.new_oid("view", self.schemas[&view.name.schema], &view.name.table);
                 let kind = Kind::View(Some(written(&view.sql)));
-                self.add(relation(oid, &view.name, kind, owner(&view.name), &view.columns.0, Some(&view.comments)));
+                let owner = self.owner_of(&Owned::Table(view.name.clone()));
+                self.add(relation(oid, &view.name, kind, owner, &view.columns.0, Some(&view.comments)));
             }
         }
         Ok(())

@@ -3,11 +3,11 @@ use ancho_common::postgres::Base;
 use ancho_control::state::IdentityKind;
 
 use super::{
-    PG_CATALOG,
+    PG_CATALOG, granted,
     model::{Catalog, Column, Kind, Relation, Rule, action, deferral},
     pg_tables::COLLATIONS,
-    privileges,
     provider::{Rows, row},
+    roles,
 };
 use crate::catalog::CATALOG;
 
@@ -29,7 +29,9 @@ pub(super) fn fill(view: &str, catalog: &Catalog, rows: &mut Rows) {
             }
         }
         "view_table_usage" => view_table_usage(catalog, rows),
-        "table_privileges" | "role_table_grants" => table_privileges(catalog, rows),
+        "table_privileges" | "role_table_grants" | "column_privileges" | "role_column_grants" | "usage_privileges"
+        | "role_usage_grants" => granted::fill(view, catalog, rows),
+        "enabled_roles" | "applicable_roles" | "administrable_role_authorizations" => roles::fill(view, catalog, rows),
         "tables" | "views" | "columns" => {
             catalog.relations.values().for_each(|relation| of_relation(view, catalog, relation, rows));
         }
@@ -67,7 +69,7 @@ fn of_relation(view: &str, catalog: &Catalog, relation: &Relation, rows: &mut Ro
             view_definition: catalog.view_definition(relation), check_option: "NONE", is_updatable: "NO",
             is_insertable_into: "NO", is_trigger_updatable: "NO", is_trigger_deletable: "NO",
             is_trigger_insertable_into: "NO"),
-        ("columns", _) => columns(relation, rows),
+        ("columns", _) => columns(catalog, relation, rows),
         _ => {}
     }
 }
@@ -89,8 +91,8 @@ fn numeric(column: &Column) -> [Option<i32>; 3] {
     }
 }
 
-fn columns(relation: &Relation, rows: &mut Rows) {
-    for (at, column) in relation.columns.iter().enumerate() {
+fn columns(catalog: &Catalog, relation: &Relation, rows: &mut Rows) {
+    for (at, column) in relation.columns.iter().enumerate().filter(|(_, own)| catalog.sees_column(relation, own)) {
         let (pg_type, [precision, radix, scale]) = (column.pg_type, numeric(column));
         let is_string = pg_type.category() == 'S';
         let length = (is_string && column.modifier >= 4).then_some(column.modifier - 4);
@@ -162,19 +164,6 @@ fn of_constraints(view: &str, catalog: &Catalog, rows: &mut Rows) {
                 }
             }
             _ => {}
-        }
-    }
-}
-
-fn table_privileges(catalog: &Catalog, rows: &mut Rows) {
-    for (oid, grants) in privileges::granted(catalog) {
-        let relation = &catalog.relations[&oid];
-        for (user, held) in grants {
-            for (privilege, _) in held {
-                row!(rows, grantor: catalog.role_name(relation.owner), grantee: user, table_catalog: CATALOG,
-                    table_schema: &relation.name.schema, table_name: &relation.name.table,
-                    privilege_type: privilege.name(), is_grantable: "NO", with_hierarchy: "NO");
-            }
         }
     }
 }
