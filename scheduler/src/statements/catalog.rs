@@ -138,6 +138,9 @@ impl CatalogStatement {
         match self {
             Self::CreateView(create) => Box::pin(create.run(engine, &state, caller)).await,
             Self::Materialized(statement) => Box::pin(statement.run(engine, &state, caller)).await,
+            Self::Change(change) if matches!(**change, ObjectChange::RenameView { .. }) => {
+                engine.rename_relation(Command::ChangeObjects(change.clone()), caller).await
+            }
             Self::Change(change) => engine.define(Command::ChangeObjects(change.clone()), caller).await,
             Self::DropTables { names, if_exists, behavior } => {
                 drop_tables(engine, &state, names, *if_exists, *behavior, caller).await

@@ -5,15 +5,17 @@ use ancho_common::{
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
     partition::limit::check_new_partitions,
+    release::ClusterVersion,
     spec::settings,
     table_options::{CLUSTER_BY, TableOptions, UnsupportedTypeAction, check_table_option},
 };
-use ancho_control::state::NewTable;
+use ancho_control::state::{KEY_NAME, NewTable};
 use ancho_planner::{
     catalog::{
         definition::{new_table, stored_schema, with_storable_types},
         files, table_name, time_zone,
     },
+    distribute::topology::Topology,
     optimizer::rules,
 };
 use ancho_sql::{
@@ -28,14 +30,19 @@ use datafusion::{
     logical_expr::{
         DdlStatement, LogicalPlan,
         sqlparser::ast::{
-            CreateTable, CreateTableOptions, Expr as SqlExpr, Spanned, SqlOption, Statement as Sql, Value,
-            ValueWithSpan, WrappedCollection,
+            ColumnOption, CreateTable, CreateTableOptions, Expr as SqlExpr, Spanned, SqlOption, Statement as Sql,
+            TableConstraint, Value, ValueWithSpan, WrappedCollection,
         },
     },
     sql::parser::Statement as DfStatement,
 };
 
-use super::{arrow_types, constraints::declare::Declarations, dml::check_clauses, text_columns};
+use super::{
+    arrow_types,
+    constraints::declare::{Declarations, check_name},
+    dml::check_clauses,
+    text_columns,
+};
 
 /// A `CREATE TABLE` as the cluster understands it.
 #[derive(Debug)]
@@ -67,6 +74,7 @@ pub async fn create_request(
         return Err(Error::invalid(format!("table option {option}: {problem}")));
     }
     let has_query = create.query.is_some();
+    let key_name = key_name(&create);
     let declarations = Declarations::take(&mut create)?;
     let written: Vec<_> = create.columns.iter().map(|column| column.data_type.clone()).collect();
     let arrow_types = arrow_types::take(&mut create)?;
@@ -98,6 +106,13 @@ pub async fn create_request(
     let primary_key = primary_key(&create.constraints, &schema)?;
     let name = table_name(&create.name)?;
     let mut table = new_table(name, schema, partition_by, primary_key, params)?;
+    if let Some(name) = key_name.filter(|name| *name != format!("{}_pkey", table.name.table)) {
+        check_name(&name)?;
+        let topology = session.config().get_extension::<Topology>();
+        if topology.is_some_and(|topology| topology.state.cluster_version() >= ClusterVersion::V4) {
+            table.params.insert(KEY_NAME.to_owned(), name);
+        }
+    }
     check_new_partitions(&table.name.to_string(), 0, table.partitions.len())?;
     ancho_planner::catalog::aggregates::check_filters(session, &table.schema.0, &table.params)?;
     Box::pin(declarations.add_to(session, &mut table)).await?;
@@ -105,6 +120,18 @@ pub async fn create_request(
     let table =
         NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };
     Ok(CreateRequest { table, query: has_query.then_some(input) })
+}
+
+/// The name that a statement gives its primary key.
+fn key_name(create: &CreateTable) -> Option<String> {
+    let options = create.columns.iter().flat_map(|column| &column.options);
+    let of_columns =
+        options.filter(|given| matches!(given.option, ColumnOption::PrimaryKey(_))).map(|given| &given.name);
+    let of_table = create.constraints.iter().filter_map(|constraint| match constraint {
+        TableConstraint::PrimaryKey(key) => Some(&key.name),
+        _ => None,
+    });
+    of_columns.chain(of_table).flatten().next().map(folded)
 }
 
 fn refuse_unsupported(create: &CreateTable) -> Result<()> {

@@ -23,7 +23,7 @@ use arrow::{
 use datafusion::{common::ScalarValue, execution::SessionState, sql::parser::Statement as DfStatement};
 use futures::{FutureExt, future::BoxFuture};
 
-use super::{alter::copy::Rewrite, constraints::defaults, dml};
+use super::{alter::Rewrite, constraints::defaults, dml};
 use crate::{
     context::StatementContext,
     write::{routes, transaction::Transaction},

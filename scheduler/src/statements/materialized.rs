@@ -120,7 +120,7 @@ impl Materialized {
             Self::Rename { name, to, if_exists } => {
                 check_all(state, std::slice::from_ref(name), *if_exists)?;
                 let rename = Command::RenameTable { name: name.clone(), to: to.clone(), if_exists: *if_exists };
-                engine.define(rename, caller).boxed().await
+                engine.rename_relation(rename, caller).await
             }
             Self::Drop { names, if_exists, behavior } => {
                 check_all(state, names, *if_exists)?;

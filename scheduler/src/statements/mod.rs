@@ -37,7 +37,6 @@ mod shapes;
 mod show_create;
 pub mod snapshot_sql;
 pub mod statement;
-mod struct_types;
 mod text_columns;
 mod through;
 mod transactional;

@@ -135,6 +135,12 @@ pub(super) fn qualified(name: &TableName) -> String {
 
 fn definition(state: &ClusterState, table: &Table, states_local: bool) -> Result<String> {
     let mut lines = like::elements(table, &ancho_sql::parse::like::ALL)?;
+    // `LIKE` does not copy the name of the key.
+    if let Some(name) = table.params.get(ancho_control::state::KEY_NAME)
+        && let Some(key) = lines.iter_mut().find(|line| line.starts_with("PRIMARY KEY ("))
+    {
+        *key = format!("CONSTRAINT {} {key}", identifier(name));
+    }
     lines.extend(foreign_keys::elements(state, table));
     let mut text = format!("{} (\n  {}\n)", create("TABLE", &table.name), lines.join(",\n  "));
     let options: Vec<String> =

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use ancho_common::{
     calendar::precision::Precision,
     dialect::{Declared, SqlDialect},
-    error::{Error, Result},
+    error::Result,
     functions::json,
     postgres::Base,
     release::ClusterVersion,
@@ -77,31 +77,4 @@ pub(super) fn all_declared(
         });
     }
     Ok(Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone())))
-}
-
-/// Refuses `ALTER COLUMN … TYPE` that would change the most characters of a column, or the digits that it rounds to.
-pub(super) fn check_same_length(table: &Schema, column: &Field) -> Result<()> {
-    let length = |field: &Field| Declared::of(field).and_then(Declared::length);
-    match table.field_with_name(column.name()) {
-        Ok(stored) if length(stored) != length(column) => Err(Error::unsupported(format!(
-            "changing the length of column {} is not supported; add a column of that type and fill it with UPDATE",
-            column.name()
-        ))),
-        Ok(stored) if Precision::of(stored) != Precision::of(column) => Err(Error::unsupported(format!(
-            "changing the precision of column {} is not supported; add a column of that type and fill it with UPDATE",
-            column.name()
-        ))),
-        _ => Ok(()),
-    }
-}
-
-/// Refuses `ALTER COLUMN … TYPE` with one of these types, since it would not check the stored values.
-pub(super) fn check_new_type(column: &ColumnDef) -> Result<()> {
-    let array = json::element_type(&column.data_type).map(|_| column.data_type.to_string());
-    let scalar = TextType::from_sql(&column.data_type).map(|text_type| text_type.name().to_owned());
-    let Some(name) = scalar.or(array) else { return Ok(()) };
-    Err(Error::unsupported(format!(
-        "changing column {} to {name} is not supported; add a column of that type and fill it with UPDATE",
-        column.name
-    )))
 }

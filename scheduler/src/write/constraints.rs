@@ -88,6 +88,8 @@ pub(super) struct Guard {
 impl Writer {
     /// The guard of a write; `None` if the table has nothing to enforce.
     pub(super) async fn guard(&self, table: &Table, kind: WriteKind<'_>, dialect: SqlDialect) -> Result<Option<Guard>> {
+        let ruled = self.rules.as_deref().map(|params| Table { params: params.clone(), ..table.clone() });
+        let table = ruled.as_ref().unwrap_or(table);
         let constraints: Vec<(String, Constraint)> = table.constraints()?.named.into_iter().collect();
         let entries = Entries::of(table, kind)?;
         let (name, columns) = (table.name.shown(), &table.schema.0);

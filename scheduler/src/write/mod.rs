@@ -194,6 +194,8 @@ pub struct Writer {
     renews_checkpoints: bool,
     /// A new row does not replace another with its key, whatever the dialect.
     has_unique_keys: bool,
+    /// The parameters whose constraints and identities apply, in place of the table's.
+    rules: Option<Arc<BTreeMap<String, String>>>,
     commit_queue: Arc<CommitQueue>,
     in_progress: Arc<abandoned::InProgress>,
     claims: Arc<claims::Claims>,
@@ -227,6 +229,7 @@ impl Writer {
             seen: None,
             renews_checkpoints: false,
             has_unique_keys: false,
+            rules: None,
             commit_queue: Arc::default(),
             in_progress: Arc::default(),
             claims: Arc::default(),
@@ -264,6 +267,11 @@ impl Writer {
     /// The same, for which a repeated primary key is an error in every dialect if `has_unique_keys`.
     pub(crate) fn with_unique_keys(&self, has_unique_keys: bool) -> Self {
         Self { has_unique_keys, ..self.clone() }
+    }
+
+    /// The same for the rows of a copy, which need only the constraints, identities and generated columns of `rules`.
+    pub(crate) fn enforcing_only(self, rules: &Table) -> Self {
+        Self { rules: Some(Arc::new(rules.params.clone())), ..self }
     }
 
     /// The same, which takes identity values from `draws` first, and notes new ones there.

@@ -304,6 +304,10 @@ impl Dialect for Bounded {
         self.insert_alias.get()
     }
 
+    fn supports_alter_column_type_using(&self) -> bool {
+        true
+    }
+
     fn supports_numeric_literal_underscores(&self) -> bool {
         true
     }

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("CREATE TABLE IF NOT EXISTS t (k INT PRIMARY KEY, s VARCHAR(2))", "the length of a string type"),
     ("CREATE TABLE IF NOT EXISTS a (k INT(11)[])", "the display width of an integer type"),
-    ("CREATE TABLE IF NOT EXISTS a (k INT, CONSTRAINT pk PRIMARY KEY (k))", "the name of a primary key"),
     ("CREATE TABLE IF NOT EXISTS a (k INT, PRIMARY KEY (k DESC))", "an order or operator class in a primary key"),
     ("CREATE TABLE IF NOT EXISTS a (k INT, PRIMARY KEY (k) DEFERRABLE)", "DEFERRABLE"),
     ("CREATE OR REPLACE TABLE c (k INT, PRIMARY KEY (k) INITIALLY DEFERRED)", "INITIALLY DEFERRED"),

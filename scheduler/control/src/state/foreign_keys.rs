@@ -23,6 +23,13 @@ pub struct ForeignKey {
     pub options: String,
 }
 
+impl ForeignKey {
+    #[must_use]
+    pub fn is_deferrable(&self) -> bool {
+        self.options.replace("NOT DEFERRABLE", "").contains("DEFERRABLE") || self.options.contains("INITIALLY DEFERRED")
+    }
+}
+
 impl ClusterState {
     /// The foreign keys of a table, each with its name and the referenced table.
     #[doc(hidden)]

@@ -59,7 +59,6 @@ impl ClusterState {
         let name = TableName { schema: pending_schema("replaced", false), table: former.name.table.clone() };
         self.tables.insert(former.id, Arc::new(Table { name, ..Table::clone(&former) }));
         self.move_table_objects(former.id, swap.copy);
-        self.inherit_sequences(former.id, swap.copy);
         for part in swap.change.parts() {
             self.follow_column(swap.copy, &part);
         }

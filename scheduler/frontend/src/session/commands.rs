@@ -17,6 +17,11 @@ pub enum SessionCommand {
     Deallocate(Deallocate),
     DiscardAll,
     DiscardTemporary,
+    /// `SET CONSTRAINTS`, with each name after its schema. There are none for `ALL`.
+    SetConstraints {
+        names: Vec<(Option<String>, String)>,
+        defers: bool,
+    },
     /// Releases what no session holds: channels, plans or values of sequences.
     Nothing,
 }
@@ -33,6 +38,9 @@ impl SessionCommand {
     pub fn parse(sql: &str) -> Option<Result<Self>> {
         use Verb::{Discard, Prepare, Release, Rollback, Savepoint, Unlisten};
         let verb = Verb::of(sql);
+        if verb == Verb::Set {
+            return set_constraints(sql);
+        }
         if !matches!(verb, Savepoint | Release | Rollback | Prepare | Verb::Deallocate | Discard | Unlisten) {
             return None;
         }
@@ -62,6 +70,23 @@ impl SessionCommand {
         };
         Some(parsed.ok_or_else(|| syntax_error(verb.syntax())))
     }
+}
+
+fn set_constraints(sql: &str) -> Option<Result<SessionCommand>> {
+    Scanner::DEFAULT.tokens(sql).filter(|token| !token.is_blank()).nth(1).filter(|word| word.is("constraints"))?;
+    let qualified = |tokens: &[Token<'_>]| match tokens {
+        [schema, dot, own] if dot.text == "." => Some((Some(name(&[*schema])?), name(&[*own])?)),
+        _ => Some((None, name(tokens)?)),
+    };
+    let parsed = match arguments(sql).as_slice() {
+        [_, names @ .., mode] if mode.is("deferred") || mode.is("immediate") => match names {
+            [all] if all.is("all") => Some(Vec::new()),
+            _ => names.split(|token| token.text == ",").map(qualified).collect(),
+        }
+        .map(|names| SessionCommand::SetConstraints { names, defers: mode.is("deferred") }),
+        _ => None,
+    };
+    Some(parsed.ok_or_else(|| syntax_error("SET CONSTRAINTS {ALL | name, …} {DEFERRED | IMMEDIATE}")))
 }
 
 pub(crate) fn deallocates(sql: &str) -> Option<Deallocate> {

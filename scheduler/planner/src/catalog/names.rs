@@ -215,6 +215,12 @@ impl Names<'_> {
                     AlterTableOperation::AddConstraint { constraint: TableConstraint::ForeignKey(key), .. } => {
                         self.existing(&mut key.foreign_table)
                     }
+                    AlterTableOperation::AddColumn { column_def, .. } => {
+                        column_def.options.iter_mut().try_for_each(|given| match &mut given.option {
+                            ColumnOption::ForeignKey(key) => self.existing(&mut key.foreign_table),
+                            _ => Ok(()),
+                        })
+                    }
                     _ => Ok(()),
                 })
             }

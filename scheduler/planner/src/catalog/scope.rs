@@ -93,7 +93,8 @@ impl Scope {
         named.chain(default)
     }
 
-    fn searched(&self) -> impl Iterator<Item = &str> {
+    #[doc(hidden)]
+    pub fn searched(&self) -> impl Iterator<Item = &str> {
         self.temporary.as_deref().into_iter().chain(self.path())
     }
 

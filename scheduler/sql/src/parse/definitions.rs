@@ -91,7 +91,7 @@ fn of_alter(tokens: &mut [&mut Token]) {
     for at in 1..tokens.len() {
         let is_column = match keyword(token_at(tokens, at - 1)) {
             Keyword::ADD | Keyword::EXISTS => is_type(tokens, at + 1),
-            Keyword::DROP => matches!(token_at(tokens, at + 1), Token::EOF | Token::SemiColon),
+            Keyword::DROP => matches!(token_at(tokens, at + 1), Token::EOF | Token::SemiColon | Token::Comma),
             _ => false,
         };
         if is_column {

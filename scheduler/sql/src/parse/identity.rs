@@ -4,7 +4,6 @@
 //! |---|---|
 //! | sequence options in any order | the parser's order, without `SEQUENCE NAME` |
 //! | `(a) OVERRIDING SYSTEM VALUE` | `(a, SYSTEM_VALUE)` |
-//! | `ALTER COLUMN a RESTART WITH 5` | `ALTER COLUMN a SET DEFAULT "ALTERATION restart with 5"` |
 use datafusion::logical_expr::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
 use super::is;
@@ -13,15 +12,13 @@ use super::is;
 pub const SYSTEM_VALUE: &str = "__ancho_overriding_system";
 /// The same for `OVERRIDING USER VALUE`.
 pub const USER_VALUE: &str = "__ancho_overriding_user";
-/// Precedes the words of an `ALTER COLUMN`.
-pub const ALTERATION: &str = "__ancho_alteration ";
 
 /// In the order that the parser wants.
-const OPTIONS: [&str; 6] = ["increment", "minvalue", "maxvalue", "start", "cache", "cycle"];
+pub(super) const OPTIONS: [&str; 6] = ["increment", "minvalue", "maxvalue", "start", "cache", "cycle"];
 const BLANK: Token = Token::Whitespace(Whitespace::Space);
 
 pub(super) fn rewritten(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
-    if !tokens.iter().any(|token| is(&token.token, &["identity", "overriding", "alter"])) {
+    if !tokens.iter().any(|token| is(&token.token, &["identity", "overriding"])) {
         return tokens;
     }
     let words = tokens.iter_mut().map(|token| &mut token.token);
@@ -29,12 +26,6 @@ pub(super) fn rewritten(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     for at in 0..words.len() {
         sort_options(&mut words[at..]);
         list_overriding(&mut words[at..]);
-    }
-    if let Some(action) = alteration(&mut words) {
-        let at = tokens.iter().rposition(|token| !matches!(token.token, Token::Whitespace(_) | Token::SemiColon));
-        let at = at.map_or(0, |at| at + 1);
-        let added = [Token::make_keyword("SET"), Token::make_keyword("DEFAULT"), Token::make_word(&action, Some('"'))];
-        tokens.splice(at..at, added.map(TokenWithSpan::wrap));
     }
     tokens
 }
@@ -79,28 +70,6 @@ fn list_overriding(words: &mut [&mut Token]) {
     }
 }
 
-/// Takes out what follows the column in an `ALTER TABLE … ALTER COLUMN` of this kind.
-fn alteration(words: &mut [&mut Token]) -> Option<String> {
-    let end = words.iter().rposition(|token| **token != Token::SemiColon)?;
-    let [alter, table, rest @ ..] = &mut words[..=end] else { return None };
-    if !(is(alter, &["alter"]) && is(table, &["table"])) {
-        return None;
-    }
-    let at = rest.iter().position(|token| is(token, &["alter"]))? + 1;
-    let column = at + usize::from(is(rest.get(at)?, &["column"]));
-    let action = rest.get_mut(column + 1..)?;
-    let has = |at: usize, words: &[&str]| action.get(at).is_some_and(|token| is(token, words));
-    let is_known = has(0, &["restart"])
-        || (has(0, &["set"]) && (has(1, &OPTIONS) || has(1, &["no", "generated"])))
-        || (has(0, &["drop"]) && has(1, &["identity", "expression"]));
-    if !is_known {
-        return None;
-    }
-    let taken: Vec<String> =
-        action.iter_mut().map(|token| std::mem::replace(&mut **token, BLANK).to_string()).collect();
-    Some(format!("{ALTERATION}{}", taken.join(" ").to_lowercase()))
-}
-
 #[cfg(test)]
 mod tests {
     use crate::parse::parse_with;
@@ -118,8 +87,6 @@ mod tests {
             ),
             ("INSERT INTO t (a) OVERRIDING SYSTEM VALUE VALUES (1)", "(a, __ancho_overriding_system) VALUES"),
             ("INSERT INTO t OVERRIDING USER VALUE SELECT 1", "(__ancho_overriding_user) SELECT"),
-            ("ALTER TABLE t ALTER restart RESTART /* c */ 5;", "restart SET DEFAULT \"__ancho_alteration restart 5\""),
-            ("ALTER TABLE t ALTER COLUMN identity DROP DEFAULT", "identity DROP DEFAULT"),
             ("SELECT 'overriding system value', overriding FROM t", "'overriding system value', overriding FROM"),
         ] {
             let parsed = parse_with(sql, |parser| Ok(parser.parse_statement()?)).unwrap().to_string();

@@ -1,4 +1,6 @@
 //! Text to syntax trees.
+#[doc(hidden)]
+pub mod alter_table;
 pub mod as_of;
 mod asof_join;
 mod builtin_names;
@@ -100,7 +102,7 @@ fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFPars
 
 fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     let tokens = subscript_targets::rewritten(builtin_names::rewritten(tokens));
-    let tokens = asof_join::marked(identity::rewritten(definitions::prepared(tokens)))?;
+    let tokens = asof_join::marked(identity::rewritten(alter_table::rewritten(definitions::prepared(tokens))))?;
     let tokens = frame_exclusion::moved(spellings::rewritten(tokens));
     Ok(query_forms::rewritten(quantified_values::wrapped(tokens)))
 }

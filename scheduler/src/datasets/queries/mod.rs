@@ -7,4 +7,4 @@
 pub(super) mod applying;
 pub(super) mod graph;
 pub(crate) mod materialized;
-pub(super) mod plan;
+pub(crate) mod plan;

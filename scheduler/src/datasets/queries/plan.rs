@@ -146,7 +146,7 @@ pub(crate) fn plan<'a>(
 }
 
 /// The plain view with the same names. Its columns have no types.
-fn as_view(spec: &DatasetSpec) -> Result<View> {
+pub(crate) fn as_view(spec: &DatasetSpec) -> Result<View> {
     let query = spec.query().ok_or_else(|| Error::internal(format!("dataset {} has no query", spec.name)))?;
     let columns: Vec<Field> = query.columns.iter().map(|name| Field::new(name, DataType::Null, true)).collect();
     Ok(View {

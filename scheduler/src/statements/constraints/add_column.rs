@@ -1,4 +1,4 @@
-//! `ADD COLUMN`.
+//! `ADD COLUMN` as the only change of a statement, outside a transaction.
 //!
 //! A column whose stored rows all get one value is one entry of the log. Any other is filled under a working name, which
 //! clients do not see, and then renamed. The leader removes working columns that nobody fills.
@@ -9,120 +9,31 @@ use ancho_common::{
     dialect::folded,
     duty::Wakeups,
     error::{Error, Result},
-    ids::{TableId, WriteId},
+    ids::TableId,
     release::ClusterVersion,
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, CommentTarget, Constraint, ObjectChange, Table, TableName},
+    state::{ClusterState, Command, CommentTarget, ObjectChange, Table, TableName},
 };
 use ancho_frontend::caller::Caller;
-use arrow::array::Array;
-use datafusion::{
-    execution::SessionState,
-    logical_expr::sqlparser::ast::{ColumnDef, ColumnOption},
-};
+use datafusion::logical_expr::sqlparser::ast::ColumnDef;
 
-use super::{
-    alter::{column_command, command_of, editable},
-    declare::{Declarations, Declared, Rule, Shape, default_sql, generated_column},
-    defaults, options, text,
-    validate::table_of,
-};
+use super::{alter::column_command, options, validate::table_of};
 use crate::{
     context::StatementContext,
     statements::{
-        alter::{check_change, planned},
+        alter::{NewColumn, Plan, check_change},
         dml,
-        show_create::identifier,
     },
 };
 
 /// How often the leader looks for abandoned working columns.
 const SWEEP_EVERY: Duration = Duration::from_secs(2);
 
-/// What is left to do after the first entry.
-#[derive(Default)]
-struct Rest {
-    fills: bool,
-    constraints: Vec<Declared>,
-}
-
 fn working_columns(table: &Table) -> Vec<String> {
     let names = table.schema.0.fields().iter().map(|field| field.name());
     names.filter(|name| table.dataset.is_none() && is_working_name(name)).cloned().collect()
-}
-
-/// The entry that adds the column, under the name `working` if it has to be filled.
-async fn first_step(
-    session: &SessionState,
-    (state, table): (&ClusterState, &Table),
-    mut column: ColumnDef,
-    working: &str,
-) -> Result<(Command, Rest)> {
-    let (name, mut declared) = (folded(&column.name), Declarations::default());
-    declared.take_from(&mut column)?;
-    let has_values =
-        !(declared.defaults.is_empty() && declared.identities.is_empty() && declared.expressions.is_empty());
-    let mut not_null = None;
-    for option in std::mem::take(&mut column.options) {
-        match option.option {
-            ColumnOption::Null => {}
-            ColumnOption::NotNull if !declared.identities.is_empty() => {}
-            // Earlier snapshots lack the column, so it must allow NULL; a constraint keeps NULL out instead.
-            ColumnOption::NotNull if has_values => {
-                let condition = text::parse(&format!("{} IS NOT NULL", identifier(&name)))?;
-                not_null = Some(Declared { name: None, rule: Rule::Check(Box::new(condition)) });
-            }
-            other => {
-                let unless = if other == ColumnOption::NotNull { " without a DEFAULT" } else { "" };
-                let text = format!("column {name}: adding it as {other}{unless} is not supported");
-                return Err(Error::unsupported(text).at(column.name.span));
-            }
-        }
-    }
-    let field = Arc::new(Box::pin(planned(session, &column)).await?);
-    let mut added = ColumnChange::Add { column: field.as_ref().clone() };
-    check_change(state, table, &added).map_err(|error| error.at(column.name.span))?;
-    if !has_values && declared.constraints.is_empty() {
-        return Ok((column_command(state, table, added)?, Rest::default()));
-    }
-    let (columns, mut change) = (table.altered(&added)?, editable(state, table)?);
-    let shape = Shape::of(table).with_columns(&columns);
-    let mut rest = Rest { fills: has_values, constraints: declared.constraints };
-    if let Some((_, value)) = declared.defaults.first() {
-        let sql = default_sql(session, &field, value).await?;
-        let constant = Box::pin(defaults::constant(session, &field, &sql)).await?;
-        if constant.as_ref().is_some_and(|value| value.logical_null_count() > 0) {
-            rest.fills = false;
-        } else if state.cluster_version() >= ClusterVersion::V3
-            && let Some(with_value) = constant.and_then(|value| ColumnChange::add_with_value(&field, &value))
-        {
-            (added, rest.fills) = (with_value, false);
-        }
-        let constraints = &mut change.base.constraints;
-        constraints.defaults.insert(if rest.fills { working.to_owned() } else { name.clone() }, sql);
-        // Constraints get their generated names in the order in which they are added.
-        if let Some(holds) = not_null.take_if(|_| added.has_initial_value() && rest.constraints.is_empty()) {
-            let (name, constraint) = Box::pin(holds.resolve(session, shape, constraints)).await?;
-            constraints.named.insert(name, Constraint { validated: true, ..constraint });
-        }
-    }
-    if let Some((_, identity)) = declared.identities.first() {
-        change.restarts.insert(working.to_owned(), identity.sequence(&field)?.start);
-        change.generation.identities.insert(working.to_owned(), *identity);
-    }
-    if let Some((_, value)) = declared.expressions.first() {
-        let others: Vec<String> = change.generation.expressions.keys().cloned().collect();
-        let generated = Box::pin(generated_column(session, shape, (&name, value), &others)).await?;
-        change.generation.expressions.insert(working.to_owned(), generated);
-    }
-    if rest.fills {
-        added = ColumnChange::Add { column: field.as_ref().clone().with_name(working) };
-    }
-    rest.constraints.extend(not_null);
-    change.base.column = Some((added, WriteId::new()));
-    Ok((command_of(state, table, change)?, rest))
 }
 
 impl StatementContext {
@@ -131,23 +42,21 @@ impl StatementContext {
     pub(crate) async fn add_column(
         &self,
         (id, table_name): (TableId, &TableName),
-        column: &ColumnDef,
-        if_not_exists: bool,
+        column: &NewColumn,
         caller: &Caller,
     ) -> Result<bool> {
-        let name = &folded(&column.name);
+        let name = &folded(&column.definition.name);
         let filling = self.working_columns.begin(name);
         let (working, unnamed) = (&filling.name, &caller.unnamed());
         let begun = Box::pin(self.write_attempts(|state, attempt| async move {
             let state = Box::pin(self.without_working_columns(state, id)).await?;
             let table = table_of(&state, id)?;
-            if if_not_exists && table.schema.0.column_with_name(name).is_some() {
+            if column.if_not_exists && table.schema.0.column_with_name(name).is_some() {
                 return Ok(None);
             }
-            let (command, rest) =
-                Box::pin(first_step(attempt.session(), (&state, table), column.clone(), working)).await?;
+            let rest = Box::pin(Plan::first_step(attempt.session(), (&state, table), column, working)).await?;
             let is_last = !rest.fills && rest.constraints.is_empty();
-            self.define(command, if is_last { caller } else { unnamed }).await?;
+            self.define(rest.command.clone(), if is_last { caller } else { unnamed }).await?;
             Ok(Some((rest, is_last)))
         }));
         let Some((rest, is_recorded)) = begun.await? else { return Ok(false) };
@@ -171,7 +80,7 @@ impl StatementContext {
                 });
             }
         }
-        Box::pin(self.comment_columns(table_name, std::slice::from_ref(column))).await?;
+        Box::pin(self.comment_columns(table_name, std::slice::from_ref(&column.definition))).await?;
         Ok(is_recorded)
     }
 
@@ -192,7 +101,11 @@ impl StatementContext {
     }
 
     /// A state in which the table has no working column, since that must stay the last.
-    async fn without_working_columns(&self, mut state: Arc<ClusterState>, id: TableId) -> Result<Arc<ClusterState>> {
+    pub(crate) async fn without_working_columns(
+        &self,
+        mut state: Arc<ClusterState>,
+        id: TableId,
+    ) -> Result<Arc<ClusterState>> {
         loop {
             let table = table_of(&state, id)?;
             let Some(name) = working_columns(table).pop() else { return Ok(state) };

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use ancho_common::{
     alter::ColumnChange,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::WriteId,
     release::ClusterVersion,
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
@@ -14,7 +14,7 @@ use ancho_control::state::{
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::Expr as SqlExpr};
 
 use super::{
-    declare::{Shape, check_name, default_sql, free_name},
+    declare::{Shape, check_name, default_sql},
     identity::Alteration,
     text,
 };
@@ -27,17 +27,6 @@ pub(crate) enum Edit {
         column: String,
         value: Option<Box<SqlExpr>>,
     },
-    DropConstraint {
-        name: String,
-        if_exists: bool,
-    },
-    AddIndex {
-        name: String,
-        columns: Vec<String>,
-        if_not_exists: bool,
-    },
-    DropIndex(String),
-    DropNotNull(String),
     Generation {
         column: String,
         alteration: Alteration,
@@ -45,14 +34,6 @@ pub(crate) enum Edit {
 }
 
 impl Edit {
-    /// Adds an index under the name that PostgreSQL would choose.
-    pub(crate) fn named_index(state: &ClusterState, table: &Table, columns: &[String]) -> Self {
-        let stem = format!("{}_{}", table.name.table, columns.join("_"));
-        let stem = &stem[..stem.floor_char_boundary(59)];
-        let name = free_name(&format!("{stem}_idx"), |name| state.table_of_index(&table.name.schema, name).is_some());
-        Self::AddIndex { name, columns: columns.to_vec(), if_not_exists: false }
-    }
-
     /// What to propose; nothing if the table is as it is wanted.
     pub(crate) async fn command(
         &self,
@@ -84,28 +65,6 @@ impl Edit {
                     None => change.constraints.defaults.remove(column),
                 };
             }
-            Self::DropConstraint { name, if_exists } => {
-                if change.constraints.named.remove(name).is_none() && !if_exists {
-                    return Err(Error::not_found(format!("constraint {name} of table {} does not exist", table.name))
-                        .in_postgresql(Refinement::UnknownObject));
-                }
-            }
-            Self::AddIndex { name, columns, if_not_exists } => {
-                if !(*if_not_exists && state.table_of_index(&table.name.schema, name).is_some()) {
-                    add_index(state, table, &mut change, name, columns)?;
-                }
-            }
-            Self::DropNotNull(column) => {
-                if !Shape::of(table).column(column)?.is_nullable() || table.primary_key.contains(column) {
-                    return Err(Error::unsupported(format!(
-                        "column {column} was created as NOT NULL or as a key; DROP NOT NULL only undoes SET NOT NULL"
-                    )));
-                }
-                change.constraints.named.retain(|name, found| {
-                    !(name.ends_with("_not_null") && found.rejects_null() && found.columns.contains(column))
-                });
-            }
-            Self::DropIndex(name) => drop_index(table, &mut change, name),
         }
         Ok((change.constraints != before).then(|| Command::AlterConstraints(Box::new(change))))
     }
@@ -134,13 +93,13 @@ pub(crate) fn unchanged(state: &ClusterState, table: &Table) -> Result<Constrain
 }
 
 /// As [`unchanged`], with the identity and generated columns.
-pub(super) fn editable(state: &ClusterState, table: &Table) -> Result<GenerationChange> {
+pub(crate) fn editable(state: &ClusterState, table: &Table) -> Result<GenerationChange> {
     let (base, generation) = (unchanged(state, table)?, table.generation()?);
     Ok(GenerationChange { base, generation, restarts: BTreeMap::new(), unverified: Vec::new() })
 }
 
 /// The command of the oldest cluster version that can make the change.
-pub(super) fn command_of(state: &ClusterState, table: &Table, change: GenerationChange) -> Result<Command> {
+pub(crate) fn command_of(state: &ClusterState, table: &Table, change: GenerationChange) -> Result<Command> {
     let has_value = change.base.column.as_ref().is_some_and(|(column, _)| column.has_initial_value());
     if !has_value && !table.generates() && change.generation.is_empty() {
         return Ok(Command::AlterConstraints(Box::new(change.base)));

@@ -34,10 +34,13 @@ use super::{
     defaults, identity,
     text::{each_column, to_sql},
 };
-use crate::write::{
-    expressions::{CLOCKS, Evaluator, nullable, of_one_row},
-    generated,
-    unique::decide_partition,
+use crate::{
+    statements::{alter::is_immediate, show_create::identifier},
+    write::{
+        expressions::{CLOCKS, Evaluator, nullable, of_one_row},
+        generated,
+        unique::decide_partition,
+    },
 };
 
 /// Most `CHECK` and `UNIQUE` constraints of a table.
@@ -56,7 +59,7 @@ impl<'a> Shape<'a> {
         Self { name: &table.name, schema: &table.schema.0, partition_spec: &table.partition_spec }
     }
 
-    pub(super) fn with_columns(self, schema: &'a SchemaRef) -> Self {
+    pub(crate) fn with_columns(self, schema: &'a SchemaRef) -> Self {
         Self { schema, ..self }
     }
 
@@ -162,6 +165,18 @@ impl Declared {
         Ok(Some(Self { name: name.map(folded), rule }))
     }
 
+    /// The `CHECK` that stands for `NOT NULL` on a column whose earlier versions may hold NULL.
+    pub(crate) fn not_null(table: &Table, existing: &Constraints, column: &str) -> Result<Self> {
+        let stem = format!("{}_{column}", table.name.table);
+        let stem = &stem[..stem.floor_char_boundary(MAX_NAME_BYTES - 16)];
+        // A column that was renamed leaves its check with the old name.
+        let stem = free_name(stem, |stem| {
+            existing.named.get(&format!("{stem}_not_null")).is_some_and(|other| other.columns != [column])
+        });
+        let condition = super::text::parse(&format!("{} IS NOT NULL", identifier(column)))?;
+        Ok(Self { name: Some(format!("{stem}_not_null")), rule: Rule::Check(Box::new(condition)) })
+    }
+
     /// Its name, given or generated, and its stored form, not yet validated.
     pub(crate) async fn resolve(
         &self,
@@ -208,7 +223,7 @@ impl Rule {
         if unique.nulls_distinct == NullsDistinctOption::NotDistinct {
             return Err(Error::unsupported("UNIQUE NULLS NOT DISTINCT is not supported"));
         }
-        if unique.characteristics.is_some() || unique.index_type.is_some() || !unique.index_options.is_empty() {
+        if !is_immediate(unique.characteristics) || unique.index_type.is_some() || !unique.index_options.is_empty() {
             return Err(Error::unsupported("options of UNIQUE, such as DEFERRABLE, are not supported"));
         }
         Ok(Self::Unique(columns))
@@ -350,7 +365,7 @@ async fn over_row(
 }
 
 /// The stored form of a generated column. `others` are the table's generated columns.
-pub(super) async fn generated_column(
+pub(crate) async fn generated_column(
     session: &SessionState,
     table: Shape<'_>,
     (column, value): (&str, &SqlExpr),

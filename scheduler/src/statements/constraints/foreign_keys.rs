@@ -9,7 +9,7 @@ use ancho_control::state::{
 };
 use ancho_planner::catalog::object_name;
 use datafusion::logical_expr::sqlparser::ast::{
-    ColumnOption, CreateTable, ForeignKeyConstraint, Spanned, TableConstraint,
+    ColumnDef, ColumnOption, CreateTable, ForeignKeyConstraint, Spanned, TableConstraint,
 };
 
 use super::declare::{check_name, free_name};
@@ -22,20 +22,20 @@ use crate::{
     },
 };
 
+/// Takes the foreign keys out of a column.
+pub(crate) fn take_from(column: &mut ColumnDef) -> Vec<ForeignKeyConstraint> {
+    let mut keys = Vec::new();
+    column.options.retain(|given| {
+        let ColumnOption::ForeignKey(key) = &given.option else { return true };
+        keys.push(ForeignKeyConstraint { name: given.name.clone(), columns: vec![column.name.clone()], ..key.clone() });
+        false
+    });
+    keys
+}
+
 /// Takes the foreign keys out of a statement.
 pub(crate) fn take(create: &mut CreateTable) -> Vec<ForeignKeyConstraint> {
-    let mut keys = Vec::new();
-    for column in &mut create.columns {
-        column.options.retain(|given| {
-            let ColumnOption::ForeignKey(key) = &given.option else { return true };
-            keys.push(ForeignKeyConstraint {
-                name: given.name.clone(),
-                columns: vec![column.name.clone()],
-                ..key.clone()
-            });
-            false
-        });
-    }
+    let mut keys: Vec<ForeignKeyConstraint> = create.columns.iter_mut().flat_map(take_from).collect();
     create.constraints.retain(|constraint| {
         let TableConstraint::ForeignKey(key) = constraint else { return true };
         keys.push(key.clone());

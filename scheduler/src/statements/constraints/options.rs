@@ -34,7 +34,7 @@ pub(crate) fn is_computed(column: &ColumnDef) -> bool {
 }
 
 /// The columns that have a `COMMENT`, with its text.
-pub(super) fn comments(columns: &[ColumnDef]) -> Vec<(String, String)> {
+pub(crate) fn comments(columns: &[ColumnDef]) -> Vec<(String, String)> {
     let text = |option: &ColumnOptionDef| match &option.option {
         ColumnOption::Comment(text) => Some(text.clone()),
         _ => None,
@@ -151,7 +151,7 @@ impl Declarations {
             }
             ColumnOption::OnConflict(_) => return refused("write ON CONFLICT in the INSERT"),
             ColumnOption::OnUpdate(_) => return refused("set the column in the UPDATE"),
-            ColumnOption::ForeignKey(_) => return refused("add the column, and then ADD FOREIGN KEY"),
+            ColumnOption::ForeignKey(_) => return refused("write a FOREIGN KEY constraint"),
             ColumnOption::Materialized(_) | ColumnOption::Alias(_) | ColumnOption::Ephemeral(_) => {
                 return refused("write GENERATED ALWAYS AS (…) STORED");
             }
@@ -201,7 +201,6 @@ mod tests {
             ("COLLATE utf8mb4_general_ci", Some("0A000")),
             ("COLLATE \"de_DE\"", None),
             ("ON UPDATE CURRENT_TIMESTAMP", Some("0A000")),
-            ("REFERENCES u (k)", Some("0A000")),
             ("MATERIALIZED 1", Some("0A000")),
             ("ALIAS 1", Some("0A000")),
             ("EPHEMERAL 1", Some("0A000")),

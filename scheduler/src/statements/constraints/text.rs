@@ -29,7 +29,7 @@ pub(crate) fn parse(sql: &str) -> Result<Expr> {
 }
 
 /// Calls `each` with every identifier that may be a column: one that stands alone or before the field of a struct.
-pub(super) fn each_column(expr: &mut Expr, mut each: impl FnMut(&mut Ident)) {
+pub(crate) fn each_column(expr: &mut Expr, mut each: impl FnMut(&mut Ident)) {
     let _: ControlFlow<()> = walk_expressions_mut(expr, |part| {
         match part {
             Expr::Identifier(name) => each(name),
@@ -41,7 +41,7 @@ pub(super) fn each_column(expr: &mut Expr, mut each: impl FnMut(&mut Ident)) {
 }
 
 /// The expression with another name for a column.
-pub(super) fn renamed(sql: &str, from: &str, to: &str) -> Result<String> {
+pub(crate) fn renamed(sql: &str, from: &str, to: &str) -> Result<String> {
     let mut expr = parse(sql)?;
     each_column(&mut expr, |name| {
         if folded(name) == from {

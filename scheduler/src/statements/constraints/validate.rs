@@ -1,13 +1,13 @@
 //! Adds a constraint to a table that may have rows.
 //!
 //! A constraint is first enforced for new rows, then verified for the stored ones, and then marked as validated or taken
-//! back. Writes go on meanwhile, and none can slip between the steps.
+//! back. Writes go on meanwhile, and none can slip between the steps. A transaction verifies what it sees, and
+//! its commit fails if a concurrent write might violate the constraint.
 use std::sync::Arc;
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, Refinement, Result},
     ids::TableId,
-    sql_text::quoted_identifier,
 };
 use ancho_control::state::{ClusterState, Command, Constraint, ConstraintChange, Table};
 use ancho_frontend::caller::Caller;
@@ -17,12 +17,13 @@ use futures::FutureExt;
 use super::{
     alter::{add_index, unchanged},
     declare::{Declared, Rule, Shape, name_taken},
+    names::{Named, find, no_constraint},
 };
 use crate::context::StatementContext;
 
 type Editor<'a> = &'a (dyn Fn(&ClusterState, &Table, &mut ConstraintChange) -> Result<()> + Sync);
 
-pub(super) fn table_of(state: &ClusterState, id: TableId) -> Result<&Arc<Table>> {
+pub(crate) fn table_of(state: &ClusterState, id: TableId) -> Result<&Arc<Table>> {
     state.tables.get(&id).ok_or_else(|| Error::not_found("the table was dropped while it was altered"))
 }
 
@@ -36,9 +37,53 @@ impl StatementContext {
         if !Shape::of(table).column(column)?.is_nullable() || table.not_null_check(column).is_some() {
             return Ok(());
         }
-        let condition = super::text::parse(&format!("{} IS NOT NULL", quoted_identifier(column)))?;
-        let name = Some(format!("{}_{column}_not_null", table.name.table));
-        self.add_constraint(table.id, &Declared { name, rule: Rule::Check(Box::new(condition)) }, false).await
+        self.add_constraint(table.id, &Declared::not_null(table, &table.constraints()?, column)?, false).await
+    }
+
+    /// `ADD CHECK … NOT VALID`: only new rows must satisfy it.
+    pub(crate) async fn add_unvalidated(&self, id: TableId, declared: &Declared) -> Result<()> {
+        let state = self.state().await?;
+        let table = table_of(&state, id)?;
+        let attempt = self.attempt(&state, PlanOptions::default())?;
+        let (name, constraint) =
+            declared.resolve(attempt.session(), Shape::of(table), &table.constraints()?).boxed().await?;
+        let declare = |state: &ClusterState, now: &Table, change: &mut ConstraintChange| {
+            if now.schema != table.schema {
+                return Err(altered(now));
+            }
+            if find(state, now, &name)?.is_some() {
+                return Err(name_taken(&now.name, &name));
+            }
+            change.constraints.named.insert(name.clone(), constraint.clone());
+            Ok(())
+        };
+        self.edit_constraints(id, &declare).await
+    }
+
+    /// `VALIDATE CONSTRAINT`. The constraint holds for new rows already, so no write can slip in.
+    pub(crate) async fn validate_constraint(&self, id: TableId, name: &str) -> Result<()> {
+        let state = self.state().await?;
+        let table = table_of(&state, id)?;
+        let found = find(&state, table, name)?.ok_or_else(|| no_constraint(table, name))?;
+        let constraint = match (found, table.constraints()?.named.remove(name)) {
+            (Named::ForeignKey(_), _) => {
+                self.request.notices.warn(format!("foreign key {name} is not enforced: no row is checked"));
+                return Ok(());
+            }
+            (_, Some(constraint)) if !constraint.validated => constraint,
+            (_, Some(Constraint { check: Some(_), .. })) => return Ok(()),
+            _ => {
+                let text = format!("constraint {name} of table {} is neither a CHECK nor a FOREIGN KEY", table.name);
+                return Err(Error::invalid(text).refined(Refinement::WrongObjectType));
+            }
+        };
+        self.verify_stored(id, name, &constraint, None).await?;
+        let confirm = |_: &ClusterState, now: &Table, change: &mut ConstraintChange| {
+            let pending = change.constraints.named.get_mut(name).filter(|pending| pending.check == constraint.check);
+            pending.ok_or_else(|| altered(now))?.validated = true;
+            Ok(())
+        };
+        self.edit_constraints(id, &confirm).await
     }
 
     /// Adds a constraint, and with `indexed` an index of the same name over its columns.
@@ -49,9 +94,12 @@ impl StatementContext {
         let attempt = self.attempt(&state, PlanOptions::default())?;
         let resolved = Box::pin(declared.resolve(attempt.session(), Shape::of(table), &trial.constraints)).await?;
         let (name, constraint) = (&resolved.0, &resolved.1);
-        let declare = |_: &ClusterState, now: &Table, change: &mut ConstraintChange| {
+        let declare = |state: &ClusterState, now: &Table, change: &mut ConstraintChange| {
             if now.schema != table.schema {
                 return Err(altered(now));
+            }
+            if matches!(find(state, now, name)?, Some(Named::PrimaryKey | Named::ForeignKey(_))) {
+                return Err(name_taken(&now.name, name));
             }
             // The same one, not validated, is what an interrupted statement left.
             match change.constraints.named.insert(name.clone(), constraint.clone()) {
@@ -68,6 +116,9 @@ impl StatementContext {
         declare(&state, table, &mut trial)?;
         confirm(&state, table, &mut trial)?;
         let verified = self.verify_stored(id, name, constraint, None).await?;
+        if self.transaction().is_some() {
+            return self.define(Command::AlterConstraints(Box::new(trial)), &Caller::default()).await.map(drop);
+        }
         self.edit_constraints(id, &declare).await?;
         let outcome = match self.verify_stored(id, name, constraint, Some(verified)).await {
             Ok(_) => self.edit_constraints(id, &confirm).await,
@@ -94,7 +145,9 @@ impl StatementContext {
     ) -> Result<u64> {
         Box::pin(self.attempts(|state, _| async move {
             let table = table_of(&state, id)?;
-            if verified != Some(table.version) && table.rows() > 0 {
+            if self.transaction().is_some() {
+                self.verify_seen(table, name, constraint).await?;
+            } else if verified != Some(table.version) && table.rows() > 0 {
                 let (caller, staged) = (self.caller(), Arc::default());
                 caller
                     .unless_gone(self.writer().verify(table, &staged, name, constraint, None, self.workload()).boxed())

@@ -41,6 +41,7 @@ impl StatementContext {
             (SessionCommand::DiscardTemporary, _) => {
                 self.undoable("DISCARD TEMP", |engine| async move { engine.drop_temporary().await }).await
             }
+            (SessionCommand::SetConstraints { names, defers }, _) => self.set_constraints(&names, defers).boxed().await,
             (SessionCommand::Nothing, _) => Ok(()),
         }
     }

@@ -205,6 +205,10 @@ impl ClusterState {
         if table.generates() {
             self.store_counters(table.id, &columns.filter_map(counter).collect());
         }
+        if table.generates() && table.committed_id() != table.id {
+            self.store_counters(table.id, &BTreeMap::new());
+            self.inherit_sequences(table.committed_id(), table.id);
+        }
     }
 
     /// Lets the copy of a table go on with its sequences. The copy may have drawn values of its own.

@@ -55,12 +55,11 @@ classified! {
         spelling: column_keyword;
     }
     AlterTableOperation::DropColumn {
-        used: column_names if_exists;
-        refused: drop_behavior;
+        used: column_names if_exists drop_behavior;
         spelling: has_column_keyword;
     }
     AlterTableOperation::DropConstraint { used: if_exists name drop_behavior; }
-    AlterColumnOperation::SetDataType { used: data_type; refused: using; spelling: had_set; }
+    AlterColumnOperation::SetDataType { used: data_type using; spelling: had_set; }
     Statement::Drop { used: object_type if_exists names cascade restrict purge temporary; notice: table; }
     Insert {
         used: or ignore table table_alias columns overwrite source on returning;

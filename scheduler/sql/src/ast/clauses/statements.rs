@@ -17,8 +17,6 @@ use datafusion::{
 
 use super::{OPTIMIZER_HINT, ignore, refuse, types::note_modifiers};
 
-const KEY_NAME: &str = "the name of a primary key";
-
 /// The names of a session's temporary schema.
 const TEMPORARY_SCHEMAS: [&str; 2] = ["pg_temp", "temp"];
 
@@ -55,7 +53,6 @@ pub(super) fn of_statement(statement: &mut Statement) -> Result<()> {
             for option in create.columns.iter().flat_map(|column| &column.options) {
                 if let ColumnOption::PrimaryKey(key) = &option.option {
                     of_primary_key(key);
-                    ignore(&[(option.name.is_some(), KEY_NAME)]);
                 }
             }
             for constraint in &create.constraints {
@@ -119,7 +116,7 @@ pub(super) fn of_statement(statement: &mut Statement) -> Result<()> {
 }
 
 fn of_primary_key(key: &PrimaryKeyConstraint) {
-    let PrimaryKeyConstraint { name, index_name, index_type, columns, index_options, characteristics } = key;
+    let PrimaryKeyConstraint { name: _, index_name, index_type, columns, index_options, characteristics } = key;
     if let Some(ConstraintCharacteristics { deferrable, initially, enforced }) = characteristics {
         ignore(&[
             (*deferrable == Some(true), "DEFERRABLE"),
@@ -133,7 +130,7 @@ fn of_primary_key(key: &PrimaryKeyConstraint) {
             || key.column.with_fill.is_some()
     };
     ignore(&[
-        (name.is_some() || index_name.is_some(), KEY_NAME),
+        (index_name.is_some(), "the name of the index of a primary key"),
         (index_type.is_some() || !index_options.is_empty(), "an index option of a primary key"),
         (columns.iter().any(has_options), "an order or operator class in a primary key"),
     ]);

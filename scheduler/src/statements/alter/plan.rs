@@ -1,0 +1,353 @@
+//! What the actions of a statement do to a table's columns: one command if the stored files can stay, or else a copy.
+//!
+//! Each action is planned as a command on the table that the earlier ones leave, and then the commands are merged.
+use std::sync::Arc;
+
+use ancho_common::{
+    alter::ColumnChange,
+    dialect::SqlDialect,
+    error::{Condition, Error, Refinement, Result},
+    ids::{TableId, WriteId},
+    partition::Partitioner,
+    release::ClusterVersion,
+    table_options::TableOptions,
+};
+use ancho_control::state::{ClusterState, Command, GenerationChange, KEY_NAME, Table, alter::keeps_values};
+use arrow::datatypes::Field;
+use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::DropBehavior};
+use futures::{FutureExt, future::BoxFuture};
+
+use super::{
+    parse::{Action, NewKey},
+    rewrite::Rewrite,
+};
+use crate::{
+    statements::constraints::{
+        alter::{column_command, command_of, editable, unchanged},
+        declare::Shape,
+        names::{check_key_name, no_constraint},
+        text,
+    },
+    write::routes,
+};
+
+#[derive(Debug)]
+pub(crate) struct Plan {
+    /// The table before.
+    pub(super) former: Table,
+    pub(super) rewrite: Rewrite,
+    /// Those that `rewrite` has taken.
+    pub(super) commands: Vec<Command>,
+    pub(super) copies: bool,
+    /// The new columns that must not hold NULL. Only a copy can declare them so.
+    pub(super) not_null: Vec<String>,
+    /// By table and name. They go before the columns change.
+    pub(super) dropped_foreign_keys: Vec<(TableId, String)>,
+    /// What follows the changes of columns.
+    pub(super) later: Vec<Action>,
+}
+
+impl Plan {
+    pub(super) fn new(table: &Table) -> Result<Self> {
+        Ok(Self {
+            former: table.clone(),
+            rewrite: Rewrite::of(table)?,
+            commands: Vec::new(),
+            copies: false,
+            not_null: Vec::new(),
+            dropped_foreign_keys: Vec::new(),
+            later: Vec::new(),
+        })
+    }
+
+    pub(super) fn of<'a>(
+        session: &'a SessionState,
+        state: &'a ClusterState,
+        table: &'a Table,
+        actions: &'a [Action],
+    ) -> BoxFuture<'a, Result<Self>> {
+        Box::pin(async move {
+            let mut plan = Self::new(table)?;
+            for action in actions {
+                plan.add(session, state, action).boxed().await?;
+            }
+            plan.declare_not_null(session, state).boxed().await?;
+            if !plan.rewrite.parts.is_empty() {
+                check_served(state, table)?;
+            }
+            Ok(plan)
+        })
+    }
+
+    /// The table after the actions so far.
+    pub(super) fn table(&self) -> &Table {
+        &self.rewrite.table
+    }
+
+    pub(super) fn copies(&self) -> bool {
+        self.copies
+    }
+
+    pub(super) fn is_one_command(&self) -> bool {
+        !self.copies && self.dropped_foreign_keys.is_empty() && self.later.is_empty()
+    }
+
+    pub(super) fn into_rewrite(self) -> Rewrite {
+        self.rewrite
+    }
+
+    /// The command for a plan without a copy; nothing if the table is as it is wanted.
+    pub(super) fn command(&self, state: &ClusterState) -> Result<Option<Command>> {
+        if let [] | [_] = self.commands.as_slice() {
+            return Ok(self.commands.first().cloned());
+        }
+        let Rewrite { table, parts, changes_indexes, restarts, unverified, .. } = &self.rewrite;
+        let mut change = GenerationChange {
+            generation: table.generation()?,
+            restarts: restarts.clone(),
+            unverified: unverified.iter().cloned().collect(),
+            ..editable(state, &self.former)?
+        };
+        change.base.constraints = table.constraints()?;
+        change.base.indexes = changes_indexes.then(|| TableOptions::parse(&table.params).indexes);
+        change.base.column = (!parts.is_empty()).then(|| (ColumnChange::list(parts.clone()), WriteId::new()));
+        command_of(state, &self.former, change).map(Some)
+    }
+
+    async fn add(&mut self, session: &SessionState, state: &ClusterState, action: &Action) -> Result<()> {
+        match action {
+            Action::AddColumn(column) => self.add_column(session, state, column).boxed().await,
+            Action::DropColumn { name, if_exists: true, .. } if self.table().schema.0.index_of(name).is_err() => Ok(()),
+            Action::DropColumn { name, behavior, .. } => {
+                let cascades = *behavior == Some(DropBehavior::Cascade);
+                if cascades || SqlDialect::of(session.config()).is_postgresql() {
+                    self.drop_indexes_of(state, name)?;
+                }
+                self.change(state, ColumnChange::Drop { name: name.clone() })
+            }
+            Action::RenameColumn { name, to } => self.rename_column(state, name, to),
+            Action::ChangeType { column, using } => {
+                self.change_type(session, state, column, using.as_deref()).boxed().await
+            }
+            Action::DropNotNull(column) => self.drop_not_null(session, state, column),
+            Action::Edit(edit) => match edit.command(session, state, self.table()).boxed().await? {
+                Some(command) => self.take(command),
+                None => Ok(()),
+            },
+            Action::AddPrimaryKey(key) => self.add_key(state, key),
+            Action::DropConstraint { name, if_exists, cascades } => {
+                self.drop_constraint(state, name, (*if_exists, *cascades))
+            }
+            other => {
+                self.later.push(other.clone());
+                Ok(())
+            }
+        }
+    }
+
+    pub(super) fn take(&mut self, command: Command) -> Result<()> {
+        self.rewrite.take(&command)?;
+        self.commands.push(command);
+        Ok(())
+    }
+
+    /// Makes a change that owners can make to the stored rows.
+    pub(super) fn change(&mut self, state: &ClusterState, part: ColumnChange) -> Result<()> {
+        check_columns(self.table(), &part)?;
+        state.require(part.since(), "this change of a column")?;
+        let command = column_command(state, self.table(), part)?;
+        self.take(command)
+    }
+
+    /// Decides on a copy, which `what` needs.
+    pub(super) fn require_copy(&mut self, state: &ClusterState, what: &str) -> Result<()> {
+        state.require(ClusterVersion::V4, what)?;
+        self.begin_copy(state)
+    }
+
+    fn begin_copy(&mut self, state: &ClusterState) -> Result<()> {
+        if self.former.dataset.is_some() {
+            let text = format!("table {} is a dataset, which its spec defines; change that", self.former.name);
+            return Err(Error::unsupported(text));
+        }
+        unchanged(state, &self.former)?;
+        self.copies = true;
+        self.rewrite.forget_automatic_layout();
+        Ok(())
+    }
+
+    fn rename_column(&mut self, state: &ClusterState, name: &str, to: &str) -> Result<()> {
+        let rename = ColumnChange::Rename { name: name.to_owned(), to: to.to_owned() };
+        self.not_null.iter_mut().filter(|column| *column == name).for_each(|column| to.clone_into(column));
+        if state.cluster_version() < ClusterVersion::V4 || !partitions_by(self.table(), name)? {
+            return self.change(state, rename);
+        }
+        // The expressions of a layout never change, since its history is read by them.
+        self.table().altered(&rename)?;
+        self.begin_copy(state)?;
+        let command = column_command(state, self.table(), rename)?;
+        self.take(command)?;
+        for expression in &mut self.rewrite.table.partition_spec.expressions {
+            *expression = text::renamed(expression, name, to)?;
+        }
+        Ok(())
+    }
+
+    /// Drops the indexes and the primary key that have a column.
+    fn drop_indexes_of(&mut self, state: &ClusterState, column: &String) -> Result<()> {
+        if state.cluster_version() < ClusterVersion::V4 || self.former.dataset.is_some() {
+            return Ok(());
+        }
+        if self.table().primary_key.contains(column) {
+            self.drop_key(state, true)?;
+        }
+        let mut indexes = TableOptions::parse(&self.table().params).indexes;
+        if !indexes.iter().any(|index| index.contains(column)) {
+            return Ok(());
+        }
+        indexes.retain(|index| !index.contains(column));
+        let mut change = unchanged(state, self.table())?;
+        let names = change.constraints.indexes.iter().filter(|(_, index)| index.contains(column));
+        for name in names.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            change.constraints.indexes.remove(&name);
+            change.constraints.rename_part(&name, None)?;
+        }
+        change.indexes = Some(indexes);
+        self.take(Command::AlterConstraints(Box::new(change)))
+    }
+
+    fn drop_not_null(&mut self, session: &SessionState, state: &ClusterState, column: &String) -> Result<()> {
+        let (table, mut change) = (self.table(), unchanged(state, self.table())?);
+        let field = Field::clone(Shape::of(table).column(column)?);
+        let refused = |why: &str| Error::invalid(format!("column {column} of table {} {why}", table.name));
+        if table.primary_key.contains(column) {
+            return Err(refused("is in the primary key").refined(Refinement::BadDefinition));
+        }
+        if table.generation()?.identities.contains_key(column) {
+            return Err(refused("is an identity column").with(Condition::Syntax));
+        }
+        // The name that `ADD COLUMN … NOT NULL` gives its check in the dialect `ancho`.
+        let added =
+            (!SqlDialect::of(session.config()).is_postgresql()).then(|| format!("{}_{column}_check", table.name.table));
+        let count = change.constraints.named.len();
+        change.constraints.named.retain(|name, found| {
+            let stands_for_it = name.ends_with("_not_null") || Some(name) == added.as_ref();
+            !(stands_for_it && found.rejects_null() && found.columns.contains(column))
+        });
+        if change.constraints.named.len() < count {
+            self.take(Command::AlterConstraints(Box::new(change)))?;
+        }
+        self.not_null.retain(|other| other != column);
+        if field.is_nullable() {
+            return Ok(());
+        }
+        self.change(state, ColumnChange::redeclare(field.with_nullable(true)))
+    }
+
+    pub(super) fn add_key(&mut self, state: &ClusterState, key: &NewKey) -> Result<()> {
+        state.require(ClusterVersion::V3, "ADD PRIMARY KEY")?;
+        let table = self.table();
+        if !table.primary_key.is_empty() {
+            let text = format!("table {} has a primary key already", table.name);
+            return Err(Error::invalid(text).refined(Refinement::BadDefinition));
+        }
+        let is_stored = |name: &&String| **name != table.key_name() && state.cluster_version() >= ClusterVersion::V4;
+        let name = key.name.as_ref().filter(is_stored).cloned();
+        if let Some(name) = &name {
+            check_key_name(state, table, name)?;
+        }
+        self.begin_copy(state)?;
+        self.rewrite.table.primary_key.clone_from(&key.columns);
+        self.rewrite.table.params.extend(name.map(|name| (KEY_NAME.to_owned(), name)));
+        Ok(())
+    }
+
+    /// The key's columns stay `NOT NULL`.
+    fn drop_key(&mut self, state: &ClusterState, cascades: bool) -> Result<()> {
+        self.require_copy(state, "dropping a primary key")?;
+        let (id, key) = (self.former.id, self.former.primary_key.clone());
+        let is_key = |columns: &[String]| columns.len() == key.len() && columns.iter().all(|name| key.contains(name));
+        for other in state.listed() {
+            for (name, ..) in
+                state.foreign_keys(other.id).filter(|(_, own, _)| own.table == id && is_key(&own.referenced))
+            {
+                let dependent = (other.id, name.clone());
+                if self.dropped_foreign_keys.contains(&dependent) {
+                    continue;
+                }
+                if !cascades {
+                    let text = format!(
+                        "foreign key {name} of table {} depends on the primary key; drop it first, or write CASCADE",
+                        other.name
+                    );
+                    return Err(Error::invalid(text).refined(Refinement::HasDependents));
+                }
+                self.dropped_foreign_keys.push(dependent);
+            }
+        }
+        self.rewrite.table.params.remove(KEY_NAME);
+        for column in std::mem::take(&mut self.rewrite.table.primary_key) {
+            let field = Field::clone(Shape::of(self.table()).column(&column)?);
+            self.rewrite.replace_field(field.with_nullable(false))?;
+        }
+        Ok(())
+    }
+
+    fn drop_constraint(
+        &mut self,
+        state: &ClusterState,
+        name: &String,
+        (if_exists, cascades): (bool, bool),
+    ) -> Result<()> {
+        let (table, own) = (self.table(), (self.former.id, name.clone()));
+        if state.foreign_keys(own.0).any(|(other, ..)| other == name) && !self.dropped_foreign_keys.contains(&own) {
+            self.dropped_foreign_keys.push(own);
+            return Ok(());
+        }
+        let mut change = unchanged(state, table)?;
+        if change.constraints.named.remove(name).is_some() {
+            if !change.constraints.indexes.contains_key(name) {
+                change.constraints.rename_part(name, None)?;
+            }
+            self.take(Command::AlterConstraints(Box::new(change)))
+        } else if !table.primary_key.is_empty() && table.key_name() == *name {
+            self.drop_key(state, cascades)
+        } else if if_exists {
+            Ok(())
+        } else {
+            Err(no_constraint(table, name))
+        }
+    }
+}
+
+/// Whether a declared partitioning reads a column.
+pub(super) fn partitions_by(table: &Table, column: &str) -> Result<bool> {
+    if table.partition_spec.declared().is_empty() {
+        return Ok(false);
+    }
+    let partitioner = Partitioner::try_new(Arc::clone(&table.schema.0), &table.partition_spec)?;
+    Ok(partitioner.source_columns().iter().any(|source| source == column))
+}
+
+/// The checks of a change of one column that the state does not make itself.
+pub(crate) fn check_change(state: &ClusterState, table: &Table, change: &ColumnChange) -> Result<()> {
+    check_columns(table, change)?;
+    check_served(state, table)
+}
+
+pub(super) fn check_columns(table: &Table, part: &ColumnChange) -> Result<()> {
+    table.altered(part)?;
+    if !keeps_values(&table.schema.0, part) && partitions_by(table, part.name())? {
+        let text = format!("table {} is partitioned by column {}, which stays as it is", table.name, part.name());
+        return Err(Error::invalid(text));
+    }
+    Ok(())
+}
+
+/// Owners that are away could fall behind by more than the state remembers.
+pub(super) fn check_served(state: &ClusterState, table: &Table) -> Result<()> {
+    if table.partitions.values().any(|partition| partition.version > 0) {
+        routes(state, table)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,179 @@
+//! The views that a change of their table concerns: in the dialect `postgresql` they follow a rename, and they go with a
+//! column that is dropped with `CASCADE`.
+use std::{collections::BTreeSet, sync::Arc};
+
+use ancho_common::{
+    alter::ColumnChange,
+    dialect::SqlDialect,
+    error::{Condition, Error, Refinement, Result},
+    release::ClusterVersion,
+};
+use ancho_control::state::{
+    ClusterState, Command, DropBehavior, ObjectChange, Schema, Table, TableName, View, definitions::Step,
+};
+use ancho_frontend::caller::Caller;
+use ancho_planner::catalog::{
+    names::Names,
+    views::{ViewQuery, with_columns},
+};
+use datafusion::logical_expr::sqlparser::ast;
+use futures::{FutureExt, future::BoxFuture};
+
+use super::{parse::Action, view_text};
+use crate::{context::StatementContext, datasets::queries::plan::as_view};
+
+/// What a dropped column is called while it is found out which views use it.
+const DROPPED: &str = "__ancho_dropped";
+
+fn readers<'a>(state: &'a ClusterState, name: &'a TableName) -> impl Iterator<Item = &'a Arc<View>> {
+    state.views().filter(move |view| view.reads.contains(name))
+}
+
+impl StatementContext {
+    fn views_follow(&self, state: &ClusterState) -> bool {
+        self.dialect().is_postgresql() && state.cluster_version() >= ClusterVersion::V4
+    }
+
+    /// Renames a table or a view of any kind, together with its name in the views that read it.
+    pub(crate) fn rename_relation<'a>(&'a self, command: Command, caller: &'a Caller) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let names = match &command {
+                Command::RenameTable { name, to, .. } => Some((name, to)),
+                Command::ChangeObjects(change) => match change.as_ref() {
+                    ObjectChange::RenameView { name, to, .. } => Some((name, to)),
+                    _ => None,
+                },
+                _ => None,
+            };
+            let state = self.state().await?;
+            let is_read = |name: &TableName| state.has_relation(name) && readers(&state, name).next().is_some();
+            let Some((name, to)) = names.filter(|(name, _)| self.views_follow(&state) && is_read(name)) else {
+                return self.define(command, caller).await;
+            };
+            let command = &command;
+            let steps = |engine: Self| {
+                let steps = async move {
+                    engine.define(command.clone(), &caller.unnamed()).await?;
+                    let state = engine.state().await?;
+                    for view in readers(&state, name) {
+                        engine.replace_view(view_text::with_relation(view, name, to)?).await?;
+                    }
+                    Ok::<u64, Error>(0)
+                };
+                steps.boxed()
+            };
+            self.atomically(caller, steps).await
+        })
+    }
+
+    /// Its owner, grants and comments stay, whoever renames what it reads.
+    async fn replace_view(&self, view: View) -> Result<()> {
+        let change = ObjectChange::CreateView { view, or_replace: true, if_not_exists: false };
+        self.defer(Step::Apply(Box::new(Command::ChangeObjects(Box::new(change)).into()))).await
+    }
+
+    /// Whether [`Self::update_views`] may have something to do.
+    pub(super) fn concerns_views(&self, state: &ClusterState, table: &Table, actions: &[Action]) -> bool {
+        let concerns = |action: &Action| match action {
+            Action::RenameColumn { .. } => self.views_follow(state),
+            Action::DropColumn { behavior, .. } => behavior.is_some(),
+            _ => false,
+        };
+        actions.iter().any(concerns) && !state.dependent_views(&BTreeSet::from([table.name.clone()])).is_empty()
+    }
+
+    /// Changes or drops views as steps of the transaction, before the actions change `table`.
+    pub(super) fn update_views<'a>(
+        &'a self,
+        state: &'a Arc<ClusterState>,
+        table: &'a Table,
+        actions: &'a [Action],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if !self.concerns_views(state, table, actions) {
+                return Ok(());
+            }
+            // With the renames so far, as the views have them.
+            let mut table = table.clone();
+            for action in actions {
+                match action {
+                    Action::RenameColumn { name, to } if table.schema.0.index_of(name).is_ok() => {
+                        let state = with_table(&*self.state().await?, table.clone());
+                        for view in readers(&state, &table.name).filter(|_| self.views_follow(&state)) {
+                            if let Some(view) = view_text::with_column(&state, view, &table, (name, to))? {
+                                self.replace_view(view).await?;
+                            }
+                        }
+                        // A column that the statement drops may have had the name.
+                        table = renamed(&table, to, &format!("{DROPPED}_{to}")).unwrap_or(table);
+                        table = renamed(&table, name, to)?;
+                    }
+                    Action::DropColumn { name, behavior: Some(behavior), .. }
+                        if table.schema.0.index_of(name).is_ok() =>
+                    {
+                        self.drop_users(&table, name, *behavior).boxed().await?;
+                    }
+                    _ => {}
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Drops the views that use a column, and those over them.
+    async fn drop_users(&self, table: &Table, column: &str, behavior: ast::DropBehavior) -> Result<()> {
+        let state = self.state().await?;
+        let (with, without) = (with_table(&state, table.clone()), with_table(&state, renamed(table, column, DROPPED)?));
+        let mut users = BTreeSet::new();
+        for view in state.dependent_views(&BTreeSet::from([table.name.clone()])) {
+            let lacks_column = |error: Error| error.has_condition(Condition::UnknownColumn);
+            if self.plan_view(&without, &view).boxed().await.is_err_and(lacks_column)
+                && self.plan_view(&with, &view).boxed().await.is_ok()
+            {
+                users.insert(view);
+            }
+        }
+        if let Some(view) = users.first().filter(|_| behavior == ast::DropBehavior::Restrict) {
+            let text = format!("view {view} depends on column {column}; drop it first, or write CASCADE");
+            return Err(Error::invalid(text).refined(Refinement::HasDependents));
+        }
+        users.extend(state.dependent_views(&users));
+        for name in users {
+            self.request.notices.add(format!("drop cascades to view {name}"));
+            let command = if state.is_materialized_view(&name) {
+                Command::DropTable { name, if_exists: true }
+            } else {
+                let drop = ObjectChange::DropViews { names: vec![name], if_exists: true, behavior: DropBehavior::Keep };
+                Command::ChangeObjects(Box::new(drop))
+            };
+            self.define(command, &Caller::default()).boxed().await?;
+        }
+        Ok(())
+    }
+
+    /// Binds the query of a view of any kind, whoever may read it.
+    async fn plan_view(&self, state: &Arc<ClusterState>, name: &TableName) -> Result<()> {
+        let view = match state.table(name).and_then(|table| table.dataset.as_ref()) {
+            Some(dataset) => as_view(&dataset.spec()?)?,
+            None => View::clone(state.existing_view(name)?),
+        };
+        let query = ViewQuery::parse(&view.sql, &Names::View(&view))?;
+        let dialect = Arc::new(SqlDialect::of_stored(&view.sql).0);
+        let attempt = self.as_cluster().announcing(state)?.with_extension(dialect);
+        with_columns(attempt.logical(query.statement, None).boxed().await?, &view).map(drop)
+    }
+}
+
+fn renamed(table: &Table, name: &str, to: &str) -> Result<Table> {
+    let (rename, mut table) = (ColumnChange::Rename { name: name.to_owned(), to: to.to_owned() }, table.clone());
+    table.schema = Schema(rename.apply(&table.schema.0)?);
+    table.follow_rename(&rename);
+    Ok(table)
+}
+
+/// A state for binding only, in which a table has another definition.
+fn with_table(state: &ClusterState, table: Table) -> Arc<ClusterState> {
+    let mut state = state.clone();
+    state.tables.insert(table.id, Arc::new(table));
+    Arc::new(state)
+}

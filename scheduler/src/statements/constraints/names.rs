@@ -1,0 +1,130 @@
+//! The statements that find a constraint of any kind by its name: `RENAME CONSTRAINT` and `SET CONSTRAINTS`.
+use ancho_common::{
+    error::{Error, Refinement, Result},
+    ids::TableId,
+    release::ClusterVersion,
+};
+use ancho_control::state::{ClusterState, Command, ForeignKey, KEY_NAME, Table, definitions::Step};
+use ancho_frontend::caller::Caller;
+use futures::FutureExt;
+
+use super::{
+    alter::unchanged,
+    declare::{check_name, name_taken},
+    validate::table_of,
+};
+use crate::context::StatementContext;
+
+/// What a name stands for among the constraints of a table.
+pub(super) enum Named<'a> {
+    PrimaryKey,
+    ForeignKey(&'a ForeignKey),
+    /// A `CHECK` or `UNIQUE` constraint.
+    Other,
+}
+
+pub(super) fn find<'a>(state: &'a ClusterState, table: &Table, name: &str) -> Result<Option<Named<'a>>> {
+    Ok(if let Some((_, key, _)) = state.foreign_keys(table.id).find(|(other, ..)| *other == name) {
+        Some(Named::ForeignKey(key))
+    } else if table.constraints()?.named.contains_key(name) {
+        Some(Named::Other)
+    } else {
+        (!table.primary_key.is_empty() && table.key_name() == name).then_some(Named::PrimaryKey)
+    })
+}
+
+pub(crate) fn no_constraint(table: &Table, name: &str) -> Error {
+    Error::not_found(format!("constraint {name} of table {} does not exist", table.name))
+        .in_postgresql(Refinement::UnknownObject)
+}
+
+/// Checks a new name for the primary key of a table. It is also that of an index, so it is unique in the schema.
+pub(crate) fn check_key_name(state: &ClusterState, table: &Table, name: &str) -> Result<()> {
+    check_name(name)?;
+    if table.constraints()?.named.contains_key(name) {
+        return Err(name_taken(&table.name, name));
+    }
+    let mut neighbors = state.listed().filter(|other| other.name.schema == table.name.schema && other.id != table.id);
+    if neighbors.any(|other| !other.primary_key.is_empty() && other.key_name() == name)
+        || state.table_of_index(&table.name.schema, name).is_some()
+    {
+        return Err(Error::already_exists(format!("index {name} already exists")));
+    }
+    Ok(())
+}
+
+impl StatementContext {
+    /// Renames a constraint as a step of the transaction.
+    pub(crate) async fn rename_constraint(&self, id: TableId, name: &str, to: &str) -> Result<()> {
+        let state = self.state().await?;
+        state.require(ClusterVersion::V4, "RENAME CONSTRAINT")?;
+        let table = table_of(&state, id)?;
+        let found = find(&state, table, name)?.ok_or_else(|| no_constraint(table, name))?;
+        check_name(to)?;
+        if find(&state, table, to)?.is_some() {
+            return Err(name_taken(&table.name, to));
+        }
+        let (mut change, unnamed) = (unchanged(&state, table)?, &Caller::default());
+        let before = change.constraints.clone();
+        if let Some(constraint) = change.constraints.named.remove(name) {
+            // A unique index has the name of its constraint.
+            let index = constraint.check.is_none().then(|| change.constraints.indexes.remove(name)).flatten();
+            change.constraints.indexes.extend(index.map(|columns| (to.to_owned(), columns)));
+            change.constraints.named.insert(to.to_owned(), constraint);
+        }
+        change.constraints.rename_part(name, Some(to))?;
+        if change.constraints != before {
+            self.define(Command::AlterConstraints(Box::new(change)), unnamed).boxed().await?;
+        }
+        match found {
+            Named::Other => Ok(()),
+            Named::ForeignKey(key) => {
+                self.defer(Step::ForeignKey { table: id, name: name.to_owned(), key: None }).await?;
+                self.defer(Step::ForeignKey { table: id, name: to.to_owned(), key: Some(key.clone()) }).await
+            }
+            Named::PrimaryKey => {
+                check_key_name(&state, table, to)?;
+                let state = self.state().await?;
+                let Table { schema_version, params, .. } = &**table_of(&state, id)?;
+                let mut params = params.clone();
+                params.insert(KEY_NAME.to_owned(), to.to_owned());
+                let rename =
+                    Command::SetParams { table: id, schema_version: *schema_version, params, definition: None };
+                self.define(rename, unnamed).boxed().await.map(drop)
+            }
+        }
+    }
+
+    /// `SET CONSTRAINTS`, with each name after its schema, and without names for `ALL`. Only foreign keys are deferrable, and
+    /// those are checked neither now nor later.
+    pub(crate) async fn set_constraints(&self, names: &[(Option<String>, String)], defers: bool) -> Result<()> {
+        if self.transaction().is_none() {
+            self.request.notices.warn_as("25P01", "SET CONSTRAINTS has no effect outside a transaction");
+        }
+        if names.is_empty() {
+            return Ok(());
+        }
+        let (state, scope) = (self.state().await?, self.scope());
+        let access = self.access(&state)?;
+        for (schema, name) in names {
+            let is_searched = |table: &Table| match schema {
+                Some(schema) => table.name.schema == *schema,
+                None => scope.searched().any(|schema| table.name.schema == schema),
+            };
+            let mut is_found = false;
+            for table in state.listed().filter(|table| is_searched(table) && access.sees(&table.name)) {
+                let Some(found) = find(&state, table, name)? else { continue };
+                is_found = true;
+                if defers && !matches!(found, Named::ForeignKey(key) if key.is_deferrable()) {
+                    let text = format!("constraint {name} is not deferrable");
+                    return Err(Error::invalid(text).refined(Refinement::WrongObjectType));
+                }
+            }
+            if !is_found {
+                let text = format!("constraint {name} does not exist");
+                return Err(Error::not_found(text).refined(Refinement::UnknownObject));
+            }
+        }
+        Ok(())
+    }
+}
