@@ -227,6 +227,9 @@ pub trait Service: Any + Send + Sync {
     /// Lists a statement as failed that the front end has refused without [`Self::execute`].
     fn list_refusal(&self, _: &RequestContext, _sql: &str, _: &Error) {}
 
+    /// Lists the session of a client that has connected and has run no statement yet.
+    fn list_session(&self, _: &RequestContext) {}
+
     /// Begins a transaction and returns its ID. `Exhausted` if too many are open.
     fn begin<'a>(&'a self, context: &'a RequestContext) -> BoxFuture<'a, Result<String>>;
 

@@ -73,11 +73,11 @@ impl Call {
         }
         let mut errors = BTreeMap::new();
         for (given, value) in request.options {
-            let Ok(name) = Settings::canonical(&given) else {
+            let Ok(name) = Settings::key(&given) else {
                 errors.insert(given, INVALID_NAME);
                 continue;
             };
-            if let Err(error) = self.set_option(name, value.value).await {
+            if let Err(error) = self.set_option(&name, value.value).await {
                 let is_bad = matches!(error.kind, ErrorKind::Invalid | ErrorKind::NotFound | ErrorKind::Unsupported);
                 errors.insert(given, if is_bad { INVALID_VALUE } else { CANNOT_BE_SET });
             }

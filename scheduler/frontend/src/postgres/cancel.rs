@@ -55,7 +55,7 @@ pub(super) struct CancelKey {
 
 impl CancelKey {
     pub fn new(cancels: Cancels, session: Option<&Session>) -> Self {
-        let pid = session.and_then(|session| i32::from_str_radix(&session.id()[..7], 16).ok()).unwrap_or_default();
+        let pid = session.map_or(0, Session::process_id);
         let (secret, token) = (Uuid::new_v4().as_fields().0.cast_signed(), CancellationToken::new());
         cancels.tokens.lock().insert(key(pid, secret), token.clone());
         Self { cancels, pid, secret, token }

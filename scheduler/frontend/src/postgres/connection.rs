@@ -1,7 +1,13 @@
 //! The messages of a session: simple and extended queries, and the implicit transactions around them.
 use std::sync::Arc;
 
-use ancho_core::{identity::Identity, postgres::Format, sql_text};
+use ancho_core::{
+    clock::now_ms,
+    error::{Error, ErrorKind, Refinement},
+    identity::Identity,
+    postgres::Format,
+    sql_text,
+};
 use metrics::{Gauge, gauge};
 use pgwire::messages::{
     PgWireFrontendMessage as Frontend,
@@ -24,7 +30,7 @@ use super::{
 use crate::{
     block::{Block, Status},
     request::{Principal, RequestContext},
-    session::{Session, Settings},
+    session::{Session, Settings, activity::Phase},
     statements::Statements,
 };
 
@@ -76,7 +82,16 @@ impl Connection {
     pub async fn serve(mut self) {
         let counted = Counted(gauge!(CONNECTIONS));
         counted.0.increment(1.0);
-        let failure = self.round_trips().await.err().unwrap_or_else(Failure::disconnected);
+        self.server.statements.service.list_session(&self.context);
+        let session = self.context.session.clone().unwrap_or_default();
+        let ended = session.watch_end();
+        let outcome = tokio::select! {
+            biased;
+            () = ended.cancelled() => Ok(()),
+            outcome = self.round_trips() => outcome,
+        };
+        let terminated = session.termination().cloned().map(Failure::from);
+        let failure = terminated.or(outcome.err()).unwrap_or_else(Failure::disconnected);
         drop((self.portals, self.block));
         self.wire.close(failure).await;
     }
@@ -87,11 +102,45 @@ impl Connection {
         self.wire.send(self.cancel.message())?;
         loop {
             self.ready().await?;
-            let first = stop.run_until_cancelled(self.wire.peek()).await;
+            let first = stop.run_until_cancelled(self.next_request()).await;
             if first.ok_or_else(|| Failure::new(SHUTDOWN, "the scheduler is stopping; connect again"))?? == TERMINATE {
                 return Ok(());
             }
+            self.enter(Phase::Active);
             self.round_trip().await?;
+        }
+    }
+
+    /// Waits for the first message of a request, as long as the session may be idle.
+    async fn next_request(&mut self) -> Result<u8> {
+        let in_transaction = self.block.status() != Status::Idle;
+        let Some(limit) = self.reported.as_ref().and_then(|settings| settings.idle_timeout(in_transaction)) else {
+            return self.wire.peek().await;
+        };
+        tokio::time::timeout(limit, self.wire.peek()).await.unwrap_or_else(|_| {
+            let (name, state) = match in_transaction {
+                true => ("idle_in_transaction_session_timeout", Refinement::IdleInTransaction),
+                false => ("idle_session_timeout", Refinement::IdleSession),
+            };
+            let text = format!("the session was idle for longer than its {name} of {limit:?}");
+            Err(Error::new(ErrorKind::Deadline, text).refined(state).into())
+        })
+    }
+
+    fn enter(&self, phase: Phase) {
+        if let Some(session) = &self.context.session {
+            session.change_activity(|activity| activity.enter(phase));
+        }
+    }
+
+    /// Shows a statement such as `BEGIN` in `pg_stat_activity`.
+    pub fn note_control(&self, tag: &'static str) {
+        if let Some(session) = &self.context.session {
+            let has_ended = self.block.status() == Status::Idle;
+            session.change_activity(|activity| {
+                activity.control = Some((tag, now_ms()));
+                activity.transaction_ms.take_if(|_| has_ended);
+            });
         }
     }
 
@@ -357,11 +406,13 @@ impl Connection {
             }
             self.reported = Some(settings);
         }
-        self.wire.send(ReadyForQuery::new(match self.block.status() {
-            Status::Idle => TransactionStatus::Idle,
-            Status::Open => TransactionStatus::Transaction,
-            Status::Failed => TransactionStatus::Error,
-        }))?;
+        let (status, phase) = match self.block.status() {
+            Status::Idle => (TransactionStatus::Idle, Phase::Idle),
+            Status::Open => (TransactionStatus::Transaction, Phase::InTransaction),
+            Status::Failed => (TransactionStatus::Error, Phase::InFailedTransaction),
+        };
+        self.enter(phase);
+        self.wire.send(ReadyForQuery::new(status))?;
         self.wire.flush().await
     }
 }

@@ -153,7 +153,9 @@ impl Connection {
         if let (Ok(_), Some(Ok(command))) = (&tag, SessionCommand::parse(sql)) {
             self.follow_savepoints(&command);
         }
-        Ok(complete(tag?))
+        let tag = tag?;
+        self.note_control(tag);
+        Ok(complete(tag))
     }
 
     /// `ROLLBACK TO` closes the portals that are younger than its savepoint: they may hold rows that it has undone.

@@ -24,6 +24,7 @@ use super::{
 use crate::{
     auth::{Authenticator, Credentials, Rejection, scram},
     request::{Principal, RequestContext},
+    session::activity::Phase,
 };
 
 enum Step {
@@ -88,6 +89,7 @@ async fn log_in(server: &Server, wire: &mut Wire, message: Startup) -> Result<Re
     wire.send(Authentication::Ok)?;
     wire.logged_in();
     let lease = server.sessions.lease(context.principal.owner(), &HeaderMap::new(), Some(&connection));
+    lease.session().change_activity(|activity| activity.enter(Phase::Active));
     startup::apply(lease.session(), parameters)?;
     (context.session, context.peer) = (Some(lease.session().clone()), Some(connection.peer()));
     Ok(context)

@@ -33,6 +33,7 @@ impl Tag {
                     _ => Self::Counted("SELECT"),
                 }
             }
+            Verb::Lock => Self::Plain("LOCK TABLE".to_owned()),
             Verb::Truncate => Self::Plain("TRUNCATE TABLE".to_owned()),
             Verb::CreateUser | Verb::AlterUser | Verb::DropUser => Self::Plain(verb.keywords().replace("USER", "ROLE")),
             Verb::CreateGroup | Verb::AlterGroup | Verb::DropGroup => {

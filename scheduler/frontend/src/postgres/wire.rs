@@ -32,11 +32,14 @@ pub(super) struct Wire {
     pub output: Vec<u8>,
     scratch: BytesMut,
     limit: usize,
+    /// If it stays set, a write was interrupted, maybe inside a message.
+    is_writing: bool,
 }
 
 impl Wire {
     pub fn new(socket: Socket) -> Self {
-        Self { socket, input: BytesMut::new(), output: Vec::new(), scratch: BytesMut::new(), limit: MAX_LOGIN_BYTES }
+        let (input, scratch) = (BytesMut::new(), BytesMut::new());
+        Self { socket, input, output: Vec::new(), scratch, limit: MAX_LOGIN_BYTES, is_writing: false }
     }
 
     pub fn connection(&self) -> Connection {
@@ -158,8 +161,10 @@ impl Wire {
     }
 
     async fn write(&mut self) -> Result<()> {
+        self.is_writing = true;
         self.socket.write_all(&self.output).await?;
         self.output.clear();
+        self.is_writing = false;
         Ok(self.socket.flush().await?)
     }
 
@@ -170,7 +175,7 @@ impl Wire {
             counter!(FATAL_ERRORS, "sqlstate" => failure.sqlstate).increment(1);
         }
         let last = async {
-            if is_told {
+            if is_told && !self.is_writing {
                 self.send(failure.fatal().response())?;
                 self.write().await?;
             }

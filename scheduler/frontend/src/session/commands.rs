@@ -22,6 +22,13 @@ pub enum SessionCommand {
         names: Vec<(Option<String>, String)>,
         defers: bool,
     },
+    /// `SET` or `RESET` of a setting such as `app.tenant`.
+    SetCustom {
+        name: String,
+        value: Option<String>,
+        is_local: bool,
+    },
+    ShowCustom(String),
     /// Releases what no session holds: channels, plans or values of sequences.
     Nothing,
 }

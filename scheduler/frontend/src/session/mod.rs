@@ -5,9 +5,14 @@
 //! because their connection may carry other clients' requests. The cookie holds the settings too, so they survive a
 //! change of scheduler.
 #[doc(hidden)]
+pub mod activity;
+#[doc(hidden)]
 pub mod commands;
 mod cookie;
 mod isolation;
+#[doc(hidden)]
+pub mod listing;
+mod postgresql;
 pub(crate) mod prepared;
 mod registry;
 mod settings;
@@ -25,3 +30,5 @@ pub use self::{
     settings::Settings,
     state::Session,
 };
+#[doc(hidden)]
+pub use state::WeakSession;

@@ -1,16 +1,25 @@
 //! The settings of a session by name: which there are, and which values they take.
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_core::{
     dialect::SqlDialect,
     error::{Condition, Error, Refinement, Result},
+    limits::too_large,
 };
 
-use super::{isolation::Isolation, values};
+use super::{
+    isolation::Isolation,
+    postgresql::{self, Effect},
+    values,
+};
 use crate::parts::MAX_PARTS;
 
 /// Longest value. All settings together must fit a cookie of 4 KiB.
 const MAX_VALUE_BYTES: usize = 512;
+/// The names and values of PostgreSQL's and of custom settings together.
+const MAX_OTHER_BYTES: usize = 64 << 10;
+/// No custom setting begins with these, since it would seem to configure the engine.
+const RESERVED_PREFIXES: [&str; 3] = ["ancho", "datafusion", "distributed"];
 /// Most schemas in a search path.
 const MAX_SCHEMAS: usize = 32;
 
@@ -35,13 +44,11 @@ const VARIABLE: [&str; 15] = [
 ];
 
 /// Settings that drivers set or read and that cannot change: name, value, and other spellings that mean the same here.
-const FIXED: [(&str, &str, &[&str]); 21] = [
+const FIXED: &[(&str, &str, &[&str])] = &[
     ("catalog", "ancho", &[]),
     ("bytea_output", "hex", &[]),
-    // There are no stored functions, row policies or locks.
     ("check_function_bodies", "off", &["false", "on", "true"]),
     ("row_security", "off", &["false", "on", "true"]),
-    ("lock_timeout", "0", &[]),
     ("client_encoding", "UTF8", &["utf-8", "'utf-8'", "unicode", "utf8mb4", "sql_ascii"]),
     ("datestyle", "ISO, YMD", &["iso", "iso,ymd", "iso, mdy", "iso,mdy"]),
     ("default_table_access_method", "heap", &[]),
@@ -50,14 +57,12 @@ const FIXED: [(&str, &str, &[&str]); 21] = [
     ("extra_float_digits", "1", &["2", "3"]),
     ("integer_datetimes", "on", &[]),
     ("intervalstyle", "postgres", &[]),
-    ("jit", "off", &["false", "0"]),
     ("max_identifier_length", "63", &[]),
     ("max_index_keys", "32", &[]),
     ("server_encoding", "UTF8", &[]),
     ("server_version", env!("CARGO_PKG_VERSION"), &[]),
     ("server_version_num", "150000", &[]),
     ("standard_conforming_strings", "on", &["true", "1"]),
-    ("synchronous_commit", "on", &["true", "1"]),
     ("xmloption", "content", &[]),
 ];
 
@@ -106,6 +111,8 @@ pub struct Settings {
     dialect: SqlDialect,
     /// That of the front end, to which `RESET` returns.
     default_dialect: SqlDialect,
+    /// The values of PostgreSQL's settings, and of custom ones such as `app.tenant`. Each request clones the settings.
+    others: Option<Arc<BTreeMap<String, String>>>,
 }
 
 impl Settings {
@@ -152,12 +159,94 @@ impl Settings {
         self.result_endpoints.unwrap_or(1)
     }
 
-    /// The names of all settings.
+    /// How long a statement may wait for a lock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lock_timeout(&self) -> Option<Duration> {
+        self.timeout("lock_timeout")
+    }
+
+    /// How long the session may wait for its client, inside a transaction or outside one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn idle_timeout(&self, in_transaction: bool) -> Option<Duration> {
+        self.timeout(if in_transaction { "idle_in_transaction_session_timeout" } else { "idle_session_timeout" })
+    }
+
+    fn timeout(&self, name: &str) -> Option<Duration> {
+        Some(Duration::from_millis(self.other(name)?.parse().ok()?)).filter(|timeout| !timeout.is_zero())
+    }
+
+    pub(super) fn other(&self, name: &str) -> Option<&str> {
+        self.others.as_ref()?.get(name).map(String::as_str)
+    }
+
+    fn others(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.others.iter().flat_map(|others| others.iter())
+    }
+
+    pub(super) fn other_bytes(&self) -> usize {
+        self.others().map(|(name, value)| name.len() + value.len()).sum()
+    }
+
+    /// Stores the value of one of PostgreSQL's settings, or of a custom one.
+    fn set_other(&mut self, name: &str, value: Option<String>) -> Result<()> {
+        let mut others = self.others.as_deref().cloned().unwrap_or_default();
+        match value {
+            Some(value) => others.insert(name.to_owned(), value),
+            None => others.remove(name),
+        };
+        if others.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > MAX_OTHER_BYTES {
+            return Err(too_large(format!("the settings of a session may have {MAX_OTHER_BYTES} bytes")));
+        }
+        self.others = (!others.is_empty()).then(|| Arc::new(others));
+        Ok(())
+    }
+
+    /// Whether a setting that only tunes PostgreSQL has another value than its default.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_tuned(&self, name: &str) -> bool {
+        let parameter = postgresql::find(name).filter(|parameter| parameter.effect == Effect::Tuning);
+        parameter.zip(self.other(name)).is_some_and(|(parameter, value)| value != parameter.default)
+    }
+
+    /// The names that `RESET ALL` concerns beside those of [`Self::names`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn other_names(&self) -> Vec<String> {
+        self.others().map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The name in lower case, if it is that of a custom setting: identifiers with dots between them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn custom(name: &str) -> Option<String> {
+        let is_identifier = |part: &str| {
+            part.starts_with(|c: char| c.is_alphabetic() || c == '_')
+                && part.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '$'))
+        };
+        let (prefix, _) = name.split_once('.')?;
+        let is_reserved = RESERVED_PREFIXES.iter().any(|reserved| reserved.eq_ignore_ascii_case(prefix));
+        (!is_reserved && name.split('.').all(is_identifier)).then(|| name.to_ascii_lowercase())
+    }
+
+    /// As [`Self::canonical`], also for a custom setting.
+    ///
+    /// # Errors
+    /// `Invalid` if there can be no such setting.
+    #[doc(hidden)]
+    pub fn key(name: &str) -> Result<String> {
+        Self::custom(name).map_or_else(|| Self::canonical(name).map(str::to_owned), Ok)
+    }
+
+    /// The names of all settings, except for custom ones and most that only PostgreSQL has.
     pub fn names() -> impl Iterator<Item = &'static str> {
         VARIABLE
             .into_iter()
             .chain(["schema", "transaction_isolation", "transaction_read_only"])
-            .chain(FIXED.into_iter().map(|(name, ..)| name))
+            .chain(["idle_in_transaction_session_timeout", "jit", "lock_timeout", "synchronous_commit"])
+            .chain(FIXED.iter().map(|(name, ..)| *name))
     }
 
     /// The name of a setting as [`Self::names`] spells it.
@@ -166,7 +255,8 @@ impl Settings {
     /// `Invalid` if there is no such setting.
     pub fn canonical(name: &str) -> Result<&'static str> {
         let wanted = if name.eq_ignore_ascii_case("time_zone") { "timezone" } else { name };
-        Self::names().find(|known| known.eq_ignore_ascii_case(wanted)).ok_or_else(|| {
+        let of_postgresql = || postgresql::find(&wanted.to_ascii_lowercase()).map(|parameter| parameter.name);
+        Self::names().find(|known| known.eq_ignore_ascii_case(wanted)).or_else(of_postgresql).ok_or_else(|| {
             Error::invalid(format!(
                 "unknown setting {name:?}; the settings that can be changed are {}",
                 VARIABLE.join(", ")
@@ -180,7 +270,17 @@ impl Settings {
     /// # Errors
     /// `Invalid` if there is no such setting.
     pub fn get(&self, name: &str) -> Result<String> {
-        Ok(match Self::canonical(name)? {
+        if let Some(custom) = Self::custom(name) {
+            return self.other(&custom).map(str::to_owned).ok_or_else(|| {
+                Error::invalid(format!("unknown setting {name:?}; this session has not set it"))
+                    .in_postgresql(Refinement::UnknownObject)
+            });
+        }
+        let name = Self::canonical(name)?;
+        if let Some(parameter) = postgresql::find(name) {
+            return Ok(parameter.shown(self.other(name).unwrap_or(parameter.default)));
+        }
+        Ok(match name {
             "application_name" => self.application_name.clone().unwrap_or_default(),
             name @ ("default_transaction_isolation" | "transaction_isolation") => {
                 let own = self.transaction_isolation.filter(|_| name == "transaction_isolation");
@@ -217,10 +317,17 @@ impl Settings {
     /// # Errors
     /// `Invalid` for an unknown name or a bad value; `Unsupported` for another value of a fixed setting.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
+        // As in PostgreSQL, a custom setting is empty after a reset, and no longer unknown.
+        if let Some(custom) = Self::custom(name) {
+            return self.set_other(&custom, Some(value.unwrap_or_default().to_owned()));
+        }
         let name = Self::canonical(name)?;
         if value.is_some_and(|value| value.len() > MAX_VALUE_BYTES || value.contains(char::is_control)) {
             let text = format!("{name} takes at most {MAX_VALUE_BYTES} bytes, and no control characters");
             return Err(Error::invalid(text));
+        }
+        if let Some(parameter) = postgresql::find(name) {
+            return self.set_other(name, parameter.checked(value)?);
         }
         let bad = |expected: &str| {
             Error::invalid(format!("invalid value {:?} for {name}; expected {expected}", value.unwrap_or_default()))
@@ -302,7 +409,8 @@ impl Settings {
         let names = VARIABLE.into_iter().zip(is_set).filter(|(_, is_set)| *is_set);
         // Earlier releases cannot read a zone as PostgreSQL shows it.
         let value = |name: &str| if name == "timezone" { self.time_zone.clone() } else { self.get(name).ok() };
-        names.filter_map(|(name, _)| Some((name.to_owned(), value(name)?))).collect()
+        let others = self.others().map(|(name, value)| (name.clone(), value.clone()));
+        names.filter_map(|(name, _)| Some((name.to_owned(), value(name)?))).chain(others).collect()
     }
 
     /// The inverse of [`Self::changed`]. The values come from a client, so they are checked again.
@@ -316,7 +424,7 @@ impl Settings {
 }
 
 /// The setting that holds the value of one that is only a view of it.
-pub(super) fn stored_as(name: &'static str) -> &'static str {
+pub(super) fn stored_as(name: &str) -> &str {
     match name {
         "schema" => "search_path",
         "transaction_isolation" => "default_transaction_isolation",
@@ -325,11 +433,17 @@ pub(super) fn stored_as(name: &'static str) -> &'static str {
     }
 }
 
+/// Whether PostgreSQL cannot change it either.
+pub(super) fn is_read_only(name: &str) -> bool {
+    name.starts_with("server_") || name.starts_with("max_") || name == "integer_datetimes"
+}
+
 fn check_fixed(name: &str, value: &str) -> Result<()> {
     let is_given = |known: &str| known.eq_ignore_ascii_case(value.trim());
     match FIXED.iter().find(|fixed| fixed.0 == name) {
         Some((_, actual, same)) if !is_given(actual) && !same.iter().copied().any(is_given) => {
-            Err(Error::unsupported(format!("{name} = {value:?} is not supported; it is always '{actual}'")))
+            let error = Error::unsupported(format!("{name} = {value:?} is not supported; it is always '{actual}'"));
+            Err(if is_read_only(name) { error.in_postgresql(Refinement::ReadOnlySetting) } else { error })
         }
         _ => Ok(()),
     }
@@ -364,6 +478,9 @@ mod tests {
             ("schema", "a, b", "a, b"),
             ("application_name", "é; \"x\"", "é; \"x\""),
             ("client_encoding", "utf-8", "UTF8"),
+            ("work_mem", "1.5GB", "1536MB"),
+            ("lock_timeout", "120000", "2min"),
+            ("synchronous_commit", "false", "off"),
         ] {
             let mut settings = Settings::default();
             settings.set(name, Some(value)).unwrap();
@@ -378,7 +495,10 @@ mod tests {
     fn bad_names_and_values_change_nothing() {
         let long = "x".repeat(MAX_VALUE_BYTES + 1);
         for (name, value) in [
+            ("worker_mem", "1"),
             ("work_mem", "1"),
+            ("lc_collate", "C"),
+            ("array_nulls", "off"),
             ("timezone", "Mars/Olympus"),
             ("timezone", "+25:00"),
             ("timezone", ""),

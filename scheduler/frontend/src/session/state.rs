@@ -1,26 +1,51 @@
 //! One session: its settings, and its end.
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, OnceLock, Weak},
+};
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    error::{Error, Result},
+    limits::too_large,
+};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::{
+    activity::Activity,
     prepared::NamedStatement,
     settings::{Settings, stored_as},
 };
 
+/// The bytes of custom settings and of PostgreSQL's that fit into a cookie beside the others.
+const MAX_OTHER_BYTES_IN_COOKIE: usize = 768;
+
 /// A client's session at this scheduler. Clones are the same session.
 #[derive(Clone)]
 pub struct Session(Arc<Shared>);
+
+/// A session that may have been dropped.
+#[derive(Debug, Clone)]
+pub struct WeakSession(Weak<Shared>);
+
+impl WeakSession {
+    /// The session, unless it has ended.
+    #[must_use]
+    pub fn upgrade(&self) -> Option<Session> {
+        self.0.upgrade().filter(|shared| !shared.ended.is_cancelled()).map(Session)
+    }
+}
 
 struct Shared {
     id: String,
     /// Names the session in its cookie. Unlike the ID it is secret.
     key: Uuid,
     ended: CancellationToken,
+    /// Why it was ended against the will of its client.
+    terminated: OnceLock<Error>,
     state: Mutex<State>,
 }
 
@@ -38,6 +63,8 @@ pub(super) struct State {
     pub has_resources: bool,
     /// There was no room for it, so a change would be lost.
     pub refused: bool,
+    /// Set on the PostgreSQL port.
+    pub activity: Option<Activity>,
 }
 
 impl Default for Session {
@@ -57,15 +84,53 @@ impl Session {
             connection: None,
             has_resources: false,
             refused: false,
+            activity: None,
         };
         let id = Uuid::new_v4().simple().to_string();
-        Self(Arc::new(Shared { id, key, ended: CancellationToken::new(), state: Mutex::new(state) }))
+        let (ended, terminated) = (CancellationToken::new(), OnceLock::new());
+        Self(Arc::new(Shared { id, key, ended, terminated, state: Mutex::new(state) }))
     }
 
     /// 32 hexadecimal digits, unique in the cluster and never chosen by a client.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.0.id
+    }
+
+    /// What `pg_backend_pid()` returns. Rarely, two sessions have the same.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn process_id(&self) -> i32 {
+        i32::from_str_radix(&self.id()[..7], 16).unwrap_or_default()
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn downgrade(&self) -> WeakSession {
+        WeakSession(Arc::downgrade(&self.0))
+    }
+
+    /// Ends the session. A client on the PostgreSQL port gets `reason`, and is disconnected.
+    #[doc(hidden)]
+    pub fn terminate(&self, reason: Error) {
+        let _ = self.0.terminated.set(reason);
+        self.0.ended.cancel();
+    }
+
+    pub(crate) fn termination(&self) -> Option<&Error> {
+        self.0.terminated.get()
+    }
+
+    /// What it is doing, if it is a connection to the PostgreSQL port.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn activity(&self) -> Option<Activity> {
+        self.state().activity
+    }
+
+    /// Also makes it known as such a connection.
+    pub(crate) fn change_activity(&self, change: impl FnOnce(&mut Activity)) {
+        change(self.state().activity.get_or_insert_with(Activity::new));
     }
 
     /// The current settings.
@@ -79,7 +144,8 @@ impl Session {
     /// # Errors
     /// As [`Settings::set`]; `Exhausted` if the scheduler has no room for the session.
     pub fn set(&self, name: &str, value: Option<&str>) -> Result<()> {
-        let stored = stored_as(Settings::canonical(name)?);
+        let key = Settings::key(name)?;
+        let stored = stored_as(&key);
         let default = self.state().defaults.get(stored).cloned();
         if value.is_some() { self.store(name, value) } else { self.store(stored, default.as_deref()) }
     }
@@ -95,7 +161,14 @@ impl Session {
         if state.refused {
             return Err(Error::exhausted("this scheduler has too many sessions; close idle connections"));
         }
-        state.settings.set(name, value)?;
+        let mut changed = state.settings.clone();
+        changed.set(name, value)?;
+        if state.activity.is_none() && value.is_some() && changed.other_bytes() > MAX_OTHER_BYTES_IN_COOKIE {
+            return Err(too_large(format!(
+                "custom settings may have {MAX_OTHER_BYTES_IN_COOKIE} bytes together, since they travel in a cookie"
+            )));
+        }
+        state.settings = changed;
         state.version = state.version.saturating_add(1);
         Ok(())
     }

@@ -22,7 +22,7 @@ pub struct SettingsLog(Vec<Change>);
 #[derive(Debug)]
 struct Change {
     session: Session,
-    name: &'static str,
+    name: String,
     before: Option<String>,
     is_local: bool,
 }
@@ -32,7 +32,7 @@ impl SettingsLog {
     ///
     /// # Errors
     /// As [`Session::set`].
-    pub fn set(&mut self, session: &Session, name: &'static str, value: Option<&str>, lasts: Lasts) -> Result<()> {
+    pub fn set(&mut self, session: &Session, name: &str, value: Option<&str>, lasts: Lasts) -> Result<()> {
         if self.0.len() >= MAX_CHANGES {
             return Err(too_large(format!("a transaction may change settings {MAX_CHANGES} times")));
         }
@@ -43,7 +43,8 @@ impl SettingsLog {
         if lasts == Lasts::Always {
             self.0.iter_mut().filter(|change| change.name == stored).for_each(|change| change.before = current());
         } else {
-            self.0.push(Change { session: session.clone(), name: stored, before, is_local: lasts == Lasts::UntilEnd });
+            let (name, is_local) = (stored.to_owned(), lasts == Lasts::UntilEnd);
+            self.0.push(Change { session: session.clone(), name, before, is_local });
         }
         Ok(())
     }
@@ -63,7 +64,7 @@ impl SettingsLog {
         for change in self.0.drain(..).rev() {
             if !change.is_local {
                 kept.insert(change.name);
-            } else if !kept.contains(change.name) {
+            } else if !kept.contains(&change.name) {
                 change.undo();
             }
         }
@@ -73,6 +74,6 @@ impl SettingsLog {
 impl Change {
     fn undo(&self) {
         // The session had this value before.
-        let _ = self.session.store(self.name, self.before.as_deref());
+        let _ = self.session.store(&self.name, self.before.as_deref());
     }
 }
