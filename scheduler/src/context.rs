@@ -17,7 +17,7 @@ use ancho_control::{
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
-    session::{Isolation, Settings},
+    session::{Isolation, Session, Settings, listing},
 };
 use ancho_planner::{
     attempt::Attempt,
@@ -25,10 +25,9 @@ use ancho_planner::{
         files::FileTables,
         loads::RunningLoads,
         past::{PastTables, Refusal},
-        postgres::Connection,
+        postgres::{Connection, connection::Setting},
         scope::Scope,
         session_functions::SessionValues,
-        set_config::Assignment,
     },
     distribute::suspects::Suspects,
     optimizer::hints::DisabledRules,
@@ -49,10 +48,11 @@ use crate::{
     audit::AuditLog,
     files::{AnnouncedFiles, CallOpener, FileGuard, LocalFiles, Purpose},
     filter_counts::ClusterFilterCounts,
+    locks::Locks,
     peers::Peers,
     permit::Permit,
     plan_cache::PlanCache,
-    queries::Queries,
+    queries::{Queries, Viewer},
     rerun::RerunQueue,
     results_cache::ResultsCache,
     snapshot::Publisher,
@@ -90,6 +90,7 @@ pub struct Engine {
     pub(crate) templates: PlanCache,
     pub(crate) results: ResultsCache,
     pub(crate) temporary: Arc<TemporarySchemas>,
+    pub(crate) locks: Arc<Locks>,
     pub(crate) version_pins: Arc<crate::version_pins::VersionPins>,
     pub(crate) spools: Arc<Budget>,
     pub(crate) pushes: Pushes,
@@ -122,8 +123,6 @@ pub struct StatementContext {
     disabled_rules: DisabledRules,
     /// The files that the statement at hand has opened, if it keeps them from step to step.
     kept_files: Option<Arc<FileTables>>,
-    /// The calls of `set_config`, if the statement at hand may make some.
-    pub(crate) assignments: Option<Arc<Mutex<Vec<Assignment>>>>,
     /// Set while the parts of a statement with DML in `WITH` run.
     pub(crate) held: Option<Arc<Held>>,
     /// Set while a failed statement is bound again, for the position of its error.
@@ -180,6 +179,7 @@ impl Engine {
         let registry = Queries::new(node.clone(), channels.clone());
         Self {
             registry,
+            locks: Locks::new(node.clone()),
             working_columns: Arc::new(WorkingColumns::new(Peers::new(node.clone(), channels.clone()))),
             usage: Arc::default(),
             filter_counts: Arc::new(ClusterFilterCounts::new(Peers::new(node.clone(), channels.clone()))),
@@ -220,7 +220,6 @@ impl Engine {
             snapshot: None,
             disabled_rules: DisabledRules::default(),
             kept_files: None,
-            assignments: None,
             held: None,
             sought: None,
             declined_draws: None,
@@ -393,9 +392,14 @@ impl StatementContext {
         Self { kept_files: Some(self.file_tables()), ..self }
     }
 
-    /// The same, for a statement that may call `set_config`.
-    pub(crate) fn collecting_assignments(&self) -> Self {
-        Self { assignments: Some(Arc::default()), ..self.clone() }
+    /// The context of another statement of the same request, which commits by itself.
+    pub(crate) fn outside_transaction(&self) -> Self {
+        self.engine.for_request(&self.request)
+    }
+
+    /// Whose sessions and statements the user may see.
+    pub(crate) fn viewer(&self) -> Viewer {
+        Viewer::of(&self.request.principal).admin_if(self.is_admin())
     }
 
     /// The same, for the parts of a statement with DML in `WITH`.
@@ -484,7 +488,7 @@ impl StatementContext {
 
     /// An attempt that only plans. The files that it inspects are kept for the statement's run.
     pub(crate) fn announcing(&self, state: &Arc<ClusterState>) -> Result<Attempt> {
-        self.collecting_assignments().attempt_with(
+        Self { only_explains: true, ..self.clone() }.attempt_with(
             state,
             PlanOptions::default(),
             self.new_file_tables(Purpose::Announce),
@@ -492,10 +496,20 @@ impl StatementContext {
     }
 
     fn connection(&self, settings: Arc<Settings>) -> Connection {
-        let id = self.request.session.as_ref().and_then(|session| session.id().get(..7));
-        let all =
-            move || Settings::names().filter_map(|name| Some((name, settings.get(name).ok()?))).collect::<Vec<_>>();
-        Connection { process_id: id.and_then(|id| i32::from_str_radix(id, 16).ok()), settings: Box::new(all) }
+        let row = |listed: listing::Listed| {
+            let listing::Listed { name, value, default, vartype, unit, range, labels, is_read_only } = listed;
+            Setting { name, value, default, vartype, unit, range, labels, is_read_only }
+        };
+        let (registry, viewer) = (self.registry.clone(), self.viewer());
+        let backends = move || {
+            let (registry, viewer) = (registry.clone(), viewer.clone());
+            async move { registry.backends(&viewer).await }.boxed()
+        };
+        Connection {
+            process_id: self.request.session.as_ref().map(Session::process_id),
+            settings: Box::new(move || listing::all(&settings).into_iter().map(row).collect()),
+            backends: Box::new(backends),
+        }
     }
 
     fn attempt_with(&self, state: &Arc<ClusterState>, options: PlanOptions, files: Arc<FileTables>) -> Result<Attempt> {
@@ -528,7 +542,6 @@ impl StatementContext {
         let settings = Arc::new(settings);
         session.config_mut().set_extension(Arc::new(self.connection(Arc::clone(&settings))));
         SessionValues { user, schema, setting: Box::new(move |name| settings.get(name)) }.register(&mut session)?;
-        self.register_set_config(&mut session)?;
         self.register_effects(&mut session)?;
         if let Some(held) = &self.held {
             held.register(&mut session)?;

@@ -13,7 +13,7 @@ use crate::{
     cold_tier,
     context::{Engine, StatementContext},
     datasets::{catalogs, mirroring, refresher, reloading, retention, streams},
-    departures, disks, failover, former_owners, health, relayout, reorders,
+    departures, disks, failover, former_owners, health, locks, relayout, reorders,
     snapshot::{self, automatic, backups, history, journals},
     spreading, temporary,
     write::abandoned,
@@ -52,6 +52,8 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.leading("departures", parts, |p| departures::run(p.node, p.absence));
     duties.always("temporary_schemas", parts, |p| temporary::renew(p.node, Arc::clone(&p.engine.temporary)));
     duties.leading("abandoned_schemas", node, temporary::expire);
+    duties.always("locks", parts, |p| locks::renew(Arc::clone(&p.engine.locks)));
+    duties.leading("abandoned_locks", node, locks::expire);
     duties.leading("abandoned_writes", engine.writer(), abandoned::run);
     duties.leading("abandoned_columns", cluster, StatementContext::sweep_working_columns);
     duties.leading(relayout::DUTY, parts, |p| relayout::run(p.cluster, p.compute));

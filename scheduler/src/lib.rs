@@ -26,6 +26,7 @@
 //! * `compute_groups` – tells their members where partitions are
 //! * `version_pins` – keeps the versions that long statements read
 //! * `queries`, `admission` – which statements run, and which may
+//! * `locks` – the advisory and table locks of sessions
 //! * `cold_tier` – deletes the objects of cold tiers that nobody uses
 //! * `collector` – the sweep that cold tiers, journals and snapshots share
 //! * `scrub` – sources of repairs for the executors, and their findings
@@ -60,6 +61,7 @@ mod files;
 mod filter_counts;
 mod former_owners;
 mod health;
+mod locks;
 pub mod node;
 mod peers;
 mod permit;

@@ -202,6 +202,7 @@ pub struct Scheduler;
 pub struct SchedulerHandle {
     node: RaftNode,
     publisher: Publisher,
+    locks: Arc<crate::locks::Locks>,
     transactions: Transactions,
     internal_addr: SocketAddr,
     internal_url: String,
@@ -359,7 +360,7 @@ impl Scheduler {
         crate::former_owners::serve(node.clone(), Arc::clone(&engine.version_pins), &calls);
         crate::write::abandoned::serve(engine.writer(), &calls);
         crate::write::open_work::OpenWork::serve(engine.writer().clone(), &calls);
-        let publisher = engine.publisher().clone();
+        let (publisher, locks) = (engine.publisher().clone(), Arc::clone(&engine.locks));
         let transactions = engine.transactions.clone();
 
         if options.metrics.is_some() {
@@ -408,6 +409,7 @@ impl Scheduler {
         Ok(SchedulerHandle {
             node,
             publisher,
+            locks,
             transactions,
             internal_addr,
             internal_url,
@@ -572,6 +574,7 @@ impl SchedulerHandle {
         if let Some(frontends) = self.frontends.take() {
             frontends.shutdown().await;
         }
+        self.locks.release_all().await;
         // Last, so that it is not elected again while it waits for statements.
         self.node.step_down().await;
         self.node.shutdown().await;

@@ -3,13 +3,13 @@
 //! A session's scheduler drops its schema when the session ends, and renews its lease until then. The leader drops the
 //! schemas of a scheduler that has stopped renewing.
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     hash::{BuildHasher, RandomState},
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use ancho_common::duty::Wakeups;
+use ancho_common::{duty::Wakeups, ids::TableId};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, ObjectChange, TEMPORARY_SCHEMA},
@@ -22,6 +22,13 @@ const TICK: Duration = Duration::from_millis(500);
 const RENEWAL: Duration = Duration::from_secs(15);
 const EXPIRY: Duration = Duration::from_secs(60);
 
+/// What `ON COMMIT` says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AtCommit {
+    DeleteRows,
+    Drop,
+}
+
 /// The temporary schemas of this scheduler's sessions.
 #[derive(Debug, Default)]
 pub(crate) struct TemporarySchemas {
@@ -29,6 +36,8 @@ pub(crate) struct TemporarySchemas {
     keys: RandomState,
     /// By name, with the end of the session.
     live: Mutex<HashMap<String, CancellationToken>>,
+    /// The tables with `ON COMMIT` in each of them.
+    at_commit: Mutex<HashMap<String, BTreeMap<TableId, AtCommit>>>,
 }
 
 impl TemporarySchemas {
@@ -55,9 +64,25 @@ impl TemporarySchemas {
         self.live.lock().insert(name, ended);
     }
 
+    pub(crate) fn at_commit(&self, session: &Session, table: TableId, action: AtCommit) {
+        self.at_commit.lock().entry(self.name(session)).or_default().insert(table, action);
+    }
+
+    /// The session's tables with `ON COMMIT`, if it has some. Those that no longer exist are forgotten.
+    pub(crate) fn commit_actions(&self, session: &Session, node: &RaftNode) -> Option<BTreeMap<TableId, AtCommit>> {
+        let mut all = self.at_commit.lock();
+        if all.is_empty() {
+            return None;
+        }
+        let (own, state) = (all.get_mut(&self.name(session))?, node.state());
+        own.retain(|table, _| state.tables.contains_key(table));
+        Some(own.clone()).filter(|own| !own.is_empty())
+    }
+
     fn live(&self) -> BTreeSet<String> {
         let mut live = self.live.lock();
         live.retain(|_, ended| !ended.is_cancelled());
+        self.at_commit.lock().retain(|name, _| live.contains_key(name));
         live.keys().cloned().collect()
     }
 }

@@ -49,6 +49,14 @@ pub trait AdmissionSlot: Debug + Send + Sync {
 #[must_use]
 pub struct Aside(Arc<dyn AdmissionSlot>);
 
+impl Aside {
+    /// Frees a slot.
+    pub fn of(slot: &Arc<dyn AdmissionSlot>) -> Self {
+        slot.step_aside();
+        Self(Arc::clone(slot))
+    }
+}
+
 impl Drop for Aside {
     fn drop(&mut self) {
         self.0.retake();
@@ -300,9 +308,7 @@ impl Caller {
     #[doc(hidden)]
     #[must_use]
     pub fn step_aside(&self) -> Option<Aside> {
-        let slot = Arc::clone(self.slot.as_ref()?);
-        slot.step_aside();
-        Some(Aside(slot))
+        self.slot.as_ref().map(Aside::of)
     }
 
     /// As [`unless_gone`](Self::unless_gone), for work that waits for the object store: if that takes long, the update

@@ -71,6 +71,8 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::Workload(_) => vec![Need::Role(Role::Admin, workload_classes::NAME)],
         // `UserStatement::authorize` has their rules; here they stand only inside another statement.
         Statement::User(statement) => vec![Need::Role(Role::Admin, statement.name())],
+        // One of several privileges will do, which `lock_tables` checks.
+        Statement::Lock(_) => Vec::new(),
         // The registry lets users kill only their own statements.
         Statement::Setting(_) | Statement::Kill(_) => Vec::new(),
     })
@@ -96,6 +98,7 @@ pub(super) fn event(statement: &Statement) -> Option<&'static str> {
         | Statement::Insert(_)
         | Statement::Change(_)
         | Statement::Setting(_)
+        | Statement::Lock(_)
         | Statement::Optimize { .. }
         | Statement::Analyze { .. } => None,
         Statement::Copy(copy) => copy.loaded_table().is_none().then_some("export"),

@@ -2,19 +2,26 @@
 use std::{
     future::pending,
     net::SocketAddr,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use ancho_common::{
     clock::now_ms,
     compute::account::Usage,
-    error::{Error, ErrorKind},
+    error::{Error, ErrorKind, Result},
     plan::profile::{OperatorCondition, PlanProfile, Profile, TaskProfile, combined},
     sql_text::Text,
     usage::StatementTotals,
 };
-use ancho_frontend::request::{Principal, RequestContext};
+use ancho_frontend::{
+    caller::{AdmissionSlot, Aside},
+    request::{Principal, RequestContext},
+    session::undo::SettingsLog,
+};
 use ancho_sql::redact::{cut_before_secrets, redacted};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -22,6 +29,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::shapes::{self, ShapeKey, ShapeRow, ShapeTotals};
+use crate::locks::Grant;
 
 /// Bytes kept of a statement's text, and of an error's.
 const MAX_TEXT: usize = 2048;
@@ -111,6 +119,16 @@ impl Viewer {
         Self { name: principal.name().to_owned(), owner: principal.owner().to_owned(), is_admin: principal.is_admin() }
     }
 
+    /// One who sees everything.
+    pub(super) fn cluster() -> Self {
+        Self::of(&Principal::Local)
+    }
+
+    /// The same, whose current role may not be that of the login.
+    pub(crate) fn admin_if(self, is_admin: bool) -> Self {
+        Self { is_admin, ..self }
+    }
+
     pub(super) fn sees(&self, entry: &Entry) -> bool {
         self.sees_owner(entry.principal.owner())
     }
@@ -129,7 +147,7 @@ pub(crate) struct Entry {
     client: Option<SocketAddr>,
     application: Option<String>,
     workload_class: Option<String>,
-    text: String,
+    pub(super) text: Arc<str>,
     /// Made when somebody first looks, so that statements do not pay for it.
     redacted: OnceLock<String>,
     shape: OnceLock<Arc<str>>,
@@ -139,6 +157,10 @@ pub(crate) struct Entry {
     stop: CancellationToken,
     stop_reason: OnceLock<Error>,
     status: Mutex<Status>,
+    slot: OnceLock<Arc<dyn AdmissionSlot>>,
+    keeps_running: AtomicBool,
+    /// What a statement outside a transaction holds until it ends.
+    held: Mutex<(Vec<Arc<Grant>>, SettingsLog)>,
 }
 
 struct Status {
@@ -188,7 +210,7 @@ impl Entry {
             client: context.peer,
             application: context.settings.application_name.clone(),
             workload_class: context.settings.workload_class.clone(),
-            text: shortened(sql),
+            text: shortened(sql).into(),
             redacted: OnceLock::new(),
             shape: OnceLock::new(),
             started_ms: now_ms(),
@@ -197,13 +219,16 @@ impl Entry {
             stop: CancellationToken::new(),
             stop_reason: OnceLock::new(),
             status: Mutex::new(status),
+            slot: OnceLock::new(),
+            keeps_running: AtomicBool::new(false),
+            held: Mutex::default(),
         }
     }
 
     /// The entry under which a prepare is listed once it has failed.
     pub(crate) fn with_id(&self, id: Arc<str>, context: &RequestContext) -> Self {
         Self {
-            text: self.text.clone(),
+            text: Arc::clone(&self.text),
             started_ms: self.started_ms,
             started: self.started,
             ..Self::new(id, context, "")
@@ -216,6 +241,39 @@ impl Entry {
 
     pub(crate) fn set_state(&self, state: State) {
         self.status.lock().enter(state);
+    }
+
+    pub(crate) fn set_slot(&self, slot: Arc<dyn AdmissionSlot>) {
+        let _ = self.slot.set(slot);
+    }
+
+    /// Frees its slot while it waits for another session.
+    pub(crate) fn step_aside(&self) -> Option<Aside> {
+        self.keep_running();
+        self.slot.get().map(Aside::of)
+    }
+
+    /// From now on admission does not start it again, which would repeat its side effects.
+    pub(crate) fn keep_running(&self) {
+        self.keeps_running.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn keeps_running(&self) -> bool {
+        self.keeps_running.load(Ordering::Acquire)
+    }
+
+    /// Keeps a lock until the statement ends.
+    pub(crate) fn hold(&self, grant: Arc<Grant>) {
+        let mut held = self.held.lock();
+        if self.state().is_active() {
+            held.0.push(grant);
+        }
+    }
+
+    /// Changes settings as if the statement were a transaction.
+    pub(crate) fn change_settings(&self, change: impl FnOnce(&mut SettingsLog) -> Result<()>) -> Result<()> {
+        let mut held = self.held.lock();
+        if self.state().is_active() { change(&mut held.1) } else { Ok(()) }
     }
 
     pub(crate) fn add_rows(&self, rows: u64) {
@@ -233,7 +291,7 @@ impl Entry {
 
     /// Empty for a statement with a secret, which the name of a computed column may quote.
     pub(super) fn conditions(&self) -> Vec<OperatorCondition> {
-        let is_plain = *self.redacted.get_or_init(|| redacted(&self.text)) == self.text;
+        let is_plain = *self.redacted.get_or_init(|| redacted(&self.text)) == *self.text;
         self.profile().filter(|_| is_plain).map(|profile| profile.conditions()).unwrap_or_default()
     }
 
@@ -295,6 +353,12 @@ impl Entry {
         status.error = error.map(|error| Error::new(error.kind, shortened(&error.message)));
         let (queued, has_failed) = (status.queued, status.state == State::Failed);
         drop(status);
+        let (_locks, mut settings) = std::mem::take(&mut *self.held.lock());
+        if error.is_none() {
+            settings.commit();
+        } else {
+            settings.roll_back_to(0);
+        }
         if has_failed && tracing::enabled!(tracing::Level::DEBUG) {
             let QueryInfo { id, user, sql, error, .. } = self.info(0);
             tracing::debug!(query_id = %id, ?user, ?sql, error = ?error.unwrap_or_default(), "a statement failed");
@@ -380,7 +444,7 @@ impl Entry {
             progress,
             error_code: error.as_ref().map(|error| error.kind.code().to_owned()),
             // An error may quote the statement, secrets included.
-            error: error.filter(|_| sql == self.text).map(|error| error.message),
+            error: error.filter(|_| sql == *self.text).map(|error| error.message),
             workload_class: self.workload_class.clone(),
             cost: self.cost(),
             killed: None,

@@ -4,7 +4,9 @@
 //! * `jobs` – asynchronous queries over HTTP, from any scheduler
 //! * `shapes` – their totals by shape
 //! * `sessions` – the sessions that sent them
+//! * `backends` – those sessions by PostgreSQL's process IDs
 //! * `table` – the rows of the system tables
+mod backends;
 mod entry;
 mod jobs;
 mod registry;
@@ -34,11 +36,12 @@ use serde::Deserialize;
 use uuid::Uuid;
 
 pub(crate) use self::{
-    entry::{Entry, State},
-    sessions::OpenTransaction,
+    backends::Signal,
+    entry::{Entry, State, Viewer},
+    sessions::{OpenTransaction, SessionTransaction},
 };
 use self::{
-    entry::{QueryInfo, Viewer},
+    entry::QueryInfo,
     registry::{Ask, KILL_WAIT, Registry},
     sessions::SessionInfo,
     shapes::{ShapeRow, Shapes},
@@ -67,6 +70,7 @@ impl Queries {
 
     /// Answers the other schedulers.
     pub(crate) fn serve(&self, calls: &NodeCalls) {
+        self.serve_signals(calls);
         let local = Arc::clone(&self.local);
         usage::serve(calls, process_memory, move || Some(local.totals()));
         let local = Arc::clone(&self.local);
@@ -118,7 +122,11 @@ impl Queries {
             let (queries, viewer) = (queries.clone(), Viewer::of(&principal));
             Box::pin(async move {
                 match activity {
-                    Activity::Sessions => table::sessions(&queries.sessions(&viewer).await?),
+                    Activity::Sessions => {
+                        let mut all = queries.sessions(&viewer).await?;
+                        all.retain(|info| !info.last_query_id.is_empty());
+                        table::sessions(&all)
+                    }
                     Activity::Shapes => table::shapes(&queries.shapes(&viewer).await?),
                 }
             })

@@ -1,4 +1,6 @@
-//! The sessions that have run a statement on this scheduler, and their open transactions.
+//! The sessions of this scheduler, their last statements and their open transactions.
+//!
+//! A session is known from its first statement on, and on the PostgreSQL port from its login.
 use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},
@@ -6,25 +8,39 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use ancho_common::clock::now_ms;
-use ancho_frontend::request::{Principal, RequestContext};
+use ancho_common::{
+    clock::now_ms,
+    error::{Error, ErrorKind, Refinement},
+};
+use ancho_frontend::{
+    request::{Principal, RequestContext},
+    session::{Session, WeakSession, activity::Phase},
+};
+use ancho_sql::redact::{cut_before_secrets, redacted};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio_util::sync::CancellationToken;
 
-use super::entry::{Entry, Viewer};
+use super::{
+    backends::{SessionSignal, Signal},
+    entry::{Entry, Viewer},
+};
 
 /// Ended sessions are removed when a shard has doubled, from this size on.
 const MIN_SWEPT: usize = 16;
 /// Each has its own lock, which every statement of its sessions takes.
 const SHARDS: usize = 32;
 
+pub(crate) trait SessionTransaction: Send + Sync {
+    /// Keeps it from committing.
+    fn abort(&self, reason: &Error);
+}
+
 /// A transaction, which is open while anybody holds it.
-pub(crate) type OpenTransaction = Weak<dyn Send + Sync>;
+pub(crate) type OpenTransaction = Weak<dyn SessionTransaction>;
 
 /// A session as other schedulers see it.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct SessionInfo {
+pub(crate) struct SessionInfo {
     pub(super) id: String,
     pub(super) scheduler: u64,
     pub(super) user: String,
@@ -33,89 +49,202 @@ pub(super) struct SessionInfo {
     pub(super) is_active: bool,
     pub(super) first_started_ms: u64,
     pub(super) last_started_ms: u64,
+    /// Empty if it has run no statement.
     pub(super) last_query_id: String,
     pub(super) transaction_started_ms: Option<u64>,
+    /// `None` from an older release.
+    #[serde(default)]
+    pub(super) backend: Option<BackendInfo>,
 }
 
+/// What `pg_stat_activity` shows beyond that.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct BackendInfo {
+    pub(super) process_id: i32,
+    pub(super) owner: String,
+    pub(super) state: String,
+    pub(super) query: String,
+    pub(super) connected_ms: u64,
+    pub(super) transaction_ms: Option<u64>,
+    pub(super) query_ms: Option<u64>,
+    pub(super) changed_ms: u64,
+}
+
+#[derive(Clone)]
 struct Seen {
-    ended: CancellationToken,
+    session: WeakSession,
     principal: Principal,
     client: Option<SocketAddr>,
-    application: Option<String>,
-    first_started_ms: u64,
-    last_started_ms: u64,
-    last_query_id: Arc<str>,
-    last_ended: CancellationToken,
+    last: Option<Last>,
     /// Its oldest open one, and the time of its first statement.
     transaction: Option<(OpenTransaction, u64)>,
+}
+
+/// A session's last statement. The registry bounds the memory of the entries.
+#[derive(Clone)]
+struct Last {
+    id: Arc<str>,
+    text: Arc<str>,
+    entry: Weak<Entry>,
+    started_ms: u64,
+    /// When the session's first one started.
+    first_started_ms: u64,
+}
+
+impl Last {
+    fn running(&self) -> Option<Arc<Entry>> {
+        self.entry.upgrade().filter(|entry| !entry.ended.is_cancelled())
+    }
+
+    fn shown(&self) -> String {
+        self.entry.upgrade().map_or_else(|| cut_before_secrets(&redacted(&self.text)), |entry| entry.info(0).sql)
+    }
 }
 
 impl Seen {
     fn open_transaction(&self) -> Option<&(OpenTransaction, u64)> {
         self.transaction.as_ref().filter(|(transaction, _)| transaction.strong_count() > 0)
     }
+
+    fn info(&self, scheduler: u64) -> Option<SessionInfo> {
+        let (session, last) = (self.session.upgrade()?, self.last.as_ref());
+        let mut info = SessionInfo {
+            id: session.id().to_owned(),
+            scheduler,
+            user: self.principal.name().to_owned(),
+            client: self.client.map(|client| client.to_string()),
+            application: session.settings().application_name,
+            is_active: last.and_then(Last::running).is_some(),
+            first_started_ms: last.map_or(0, |last| last.first_started_ms),
+            last_started_ms: last.map_or(0, |last| last.started_ms),
+            last_query_id: last.map(|last| last.id.to_string()).unwrap_or_default(),
+            transaction_started_ms: self.open_transaction().map(|(_, since)| *since),
+            backend: None,
+        };
+        info.backend = Some(self.backend(&session, &info));
+        Some(info)
+    }
+
+    fn backend(&self, session: &Session, info: &SessionInfo) -> BackendInfo {
+        let activity = session.activity();
+        let phase = match (activity, info.is_active, info.transaction_started_ms) {
+            (Some(activity), ..) => activity.phase,
+            (None, true, _) => Phase::Active,
+            (None, false, Some(_)) => Phase::InTransaction,
+            (None, false, None) => Phase::Idle,
+        };
+        let state = match phase {
+            Phase::Active => "active",
+            Phase::Idle => "idle",
+            Phase::InTransaction => "idle in transaction",
+            Phase::InFailedTransaction => "idle in transaction (aborted)",
+        };
+        let control = activity.and_then(|activity| activity.control).map(|(tag, at)| (tag.to_owned(), at));
+        let (query, query_ms) =
+            control.or_else(|| self.last.as_ref().map(|last| (last.shown(), last.started_ms))).unzip();
+        BackendInfo {
+            process_id: session.process_id(),
+            owner: self.principal.owner().to_owned(),
+            state: state.to_owned(),
+            query: query.unwrap_or_default(),
+            connected_ms: activity.map_or(info.first_started_ms, |activity| activity.connected_ms),
+            transaction_ms: activity.map_or(info.transaction_started_ms, |activity| activity.transaction_ms),
+            query_ms,
+            changed_ms: activity.map_or(info.last_started_ms, |activity| activity.since_ms),
+        }
+    }
 }
+
+/// Sessions by their IDs, with the size after the last sweep.
+type Shard = Mutex<(HashMap<String, Seen>, usize)>;
 
 #[derive(Default)]
 pub(crate) struct Sessions {
     hasher: RandomState,
-    /// Sessions by their IDs, with the size after the last sweep.
-    shards: [Mutex<(HashMap<String, Seen>, usize)>; SHARDS],
+    shards: [Shard; SHARDS],
 }
 
 impl Sessions {
+    fn shard(&self, session: &str) -> &Shard {
+        &self.shards[self.hasher.hash_one(session) as usize % SHARDS]
+    }
+
+    /// Notes that a client has connected.
+    pub(crate) fn note_connection(&self, request: &RequestContext) {
+        self.change(request, |_| {});
+    }
+
     /// Notes that a request's statement begins.
-    pub(crate) fn note(&self, request: &RequestContext, entry: &Entry, transaction: Option<OpenTransaction>) {
+    pub(crate) fn note(&self, request: &RequestContext, entry: &Arc<Entry>, transaction: Option<OpenTransaction>) {
+        if let Some(session) = &request.session {
+            session.note_statement();
+        }
+        self.change(request, |seen| {
+            let now = now_ms();
+            seen.transaction = seen.open_transaction().cloned().or_else(|| Some((transaction?, now)));
+            seen.last = Some(Last {
+                id: Arc::clone(&entry.id),
+                text: Arc::clone(&entry.text),
+                entry: Arc::downgrade(entry),
+                started_ms: now,
+                first_started_ms: seen.last.as_ref().map_or(now, |last| last.first_started_ms),
+            });
+        });
+    }
+
+    fn change(&self, request: &RequestContext, change: impl FnOnce(&mut Seen)) {
         let Some(session) = &request.session else { return };
-        let shard = &self.shards[self.hasher.hash_one(session.id()) as usize % SHARDS];
-        let (now, mut guard) = (now_ms(), shard.lock());
-        let (all, swept) = &mut *guard;
+        let mut shard = self.shard(session.id()).lock();
+        let (all, swept) = &mut *shard;
         if all.len() >= MIN_SWEPT.max(2 * *swept) {
-            all.retain(|_, seen| !seen.ended.is_cancelled());
+            all.retain(|_, seen| seen.session.upgrade().is_some());
             *swept = all.len();
         }
         let (id, before) = all.remove_entry(session.id()).unzip();
-        let older = before.as_ref().and_then(Seen::open_transaction).cloned();
-        let seen = Seen {
-            ended: session.watch_end(),
-            principal: request.principal.clone(),
-            client: request.peer,
-            application: request.settings.application_name.clone(),
-            first_started_ms: before.map_or(now, |before| before.first_started_ms),
-            last_started_ms: now,
-            last_query_id: Arc::clone(&entry.id),
-            last_ended: entry.ended.clone(),
-            transaction: older.or_else(|| Some((transaction?, now))),
-        };
+        let (last, transaction) = before.map_or((None, None), |before| (before.last, before.transaction));
+        let (principal, client) = (request.principal.clone(), request.peer);
+        let mut seen = Seen { session: session.downgrade(), principal, client, last, transaction };
+        change(&mut seen);
         all.insert(id.unwrap_or_else(|| session.id().to_owned()), seen);
     }
 
     pub(super) fn list(&self, viewer: &Viewer, scheduler: u64) -> Vec<SessionInfo> {
-        let shards: Vec<_> = self.shards.iter().map(|shard| shard.lock()).collect();
-        let all = shards.iter().flat_map(|shard| shard.0.iter());
-        let shown = all.filter(|(_, seen)| !seen.ended.is_cancelled() && viewer.sees_owner(seen.principal.owner()));
-        let infos = shown.map(|(id, seen)| SessionInfo {
-            id: id.clone(),
-            scheduler,
-            user: seen.principal.name().to_owned(),
-            client: seen.client.map(|client| client.to_string()),
-            application: seen.application.clone(),
-            is_active: !seen.last_ended.is_cancelled(),
-            first_started_ms: seen.first_started_ms,
-            last_started_ms: seen.last_started_ms,
-            last_query_id: seen.last_query_id.to_string(),
-            transaction_started_ms: seen.open_transaction().map(|(_, since)| *since),
-        });
-        infos.collect()
+        let mut shown = Vec::new();
+        for shard in &self.shards {
+            shown.extend(shard.lock().0.values().filter(|seen| viewer.sees_owner(seen.principal.owner())).cloned());
+        }
+        shown.iter().filter_map(|seen| seen.info(scheduler)).collect()
+    }
+
+    /// Returns whether the session is here.
+    pub(super) fn signal(&self, SessionSignal { session, signal, sender }: &SessionSignal) -> bool {
+        let Some(seen) = self.shard(session).lock().0.get(session).cloned() else { return false };
+        let Some(session) = seen.session.upgrade() else { return false };
+        let mut reason = Error::new(ErrorKind::Cancelled, format!("the statement was cancelled by user {sender}"));
+        if *signal == Signal::Terminate {
+            reason.message = format!("the session was terminated by user {sender}");
+            reason = reason.refined(Refinement::Terminated);
+            session.terminate(reason.clone());
+            if let Some(transaction) = seen.transaction.and_then(|(transaction, _)| transaction.upgrade()) {
+                transaction.abort(&reason);
+            }
+        }
+        if let Some(entry) = seen.last.as_ref().and_then(Last::running) {
+            entry.stop(reason);
+        }
+        true
     }
 }
 
 #[cfg(test)]
 mod tests {
     use ancho_common::identity::{Credential, Identity};
-    use ancho_frontend::session::Session;
 
     use super::*;
+
+    impl SessionTransaction for () {
+        fn abort(&self, _: &Error) {}
+    }
 
     #[test]
     fn a_session_shows_its_transaction_while_that_is_open_and_only_to_its_user() {
@@ -125,8 +254,8 @@ mod tests {
         };
         let (sessions, mut request) = (Sessions::default(), RequestContext::default());
         (request.principal, request.session) = (user("1"), Some(Session::default()));
-        let transaction: Arc<dyn Send + Sync> = Arc::new(());
-        let entry = Entry::new("q".into(), &request, "SELECT 1");
+        let transaction: Arc<dyn SessionTransaction> = Arc::new(());
+        let entry = Arc::new(Entry::new("q".into(), &request, "SELECT 1"));
         sessions.note(&request, &entry, Some(Arc::downgrade(&transaction)));
         sessions.note(&request, &entry, None);
         let states = |id: &str| -> Vec<(bool, bool)> {
@@ -145,7 +274,7 @@ mod tests {
         let (sessions, mut request) = (Sessions::default(), RequestContext::default());
         let mut note = |session: &Session| {
             request.session = Some(session.clone());
-            sessions.note(&request, &Entry::new("q".into(), &request, "SELECT 1"), None);
+            sessions.note(&request, &Arc::new(Entry::new("q".into(), &request, "SELECT 1")), None);
         };
         let open: Vec<Session> = std::iter::repeat_with(Session::default).take(100).collect();
         for session in open.iter().cycle().take(2000) {

@@ -7,6 +7,7 @@ use ancho_common::{
     compute::{Compute, task},
     error::{Error, ErrorKind, Result},
 };
+use ancho_control::state::locks::LockMode;
 use ancho_frontend::{
     caller::Caller,
     service::{Operation, Outcome, Request},
@@ -58,6 +59,7 @@ impl SchedulerSql {
         let run = Run::register(statement, request.sql, kind);
         if kind != Kind::Prepare {
             run.entry.share_shape(request.sql);
+            run.entry.set_slot(ticket.slot());
         }
         let mut stopper = None;
         if let Operation::Update(caller) | Operation::Ingest(_, caller) = &mut operation {
@@ -89,6 +91,9 @@ impl SchedulerSql {
                 },
             }
         };
+        if kind == Kind::Write && request.transaction.is_none() && started.is_ok() {
+            self.after_commit(&run).await;
+        }
         match started {
             Ok((Outcome::Rows(rows), Some(ticket))) => run.answer(ticket, rows).await.map(Outcome::Rows),
             Ok((Outcome::Declined, _)) => {
@@ -116,9 +121,20 @@ impl SchedulerSql {
                 commit.await
             }
         };
+        run.statement.settle_locks().await;
+        if outcome.is_ok() {
+            self.after_commit(&run).await;
+        }
         // Its ID may be that of the statement before it, whose record it must not hide.
         run.end_unlisted(outcome.as_ref().err());
         outcome
+    }
+
+    async fn after_commit(&self, run: &Run) {
+        if let Some(work) = run.statement.after_commit() {
+            // It reports its failures as warnings, since the commit stands.
+            let _ = self.computed(work).await;
+        }
     }
 
     /// Runs a statement in a slot, a query up to its first rows. Returns the ticket too if rows may still need it.
@@ -161,12 +177,22 @@ impl SchedulerSql {
                     return Ok((start(Operation::Ingest(ingest, caller)).await.inspect_err(fail)?, None));
                 }
             };
-            // A read has no effects, so it starts again if it is preempted.
-            tokio::select! {
+            // A read starts again if it is preempted, unless it has had side effects.
+            let preempted = async {
+                ticket.preempted().await;
+                if run.entry.keeps_running() {
+                    std::future::pending::<()>().await;
+                }
+            };
+            let outcome = tokio::select! {
                 biased;
-                outcome = start(read) => return Ok((outcome?, Some(ticket))),
-                () = ticket.preempted() => run.readmit(&mut ticket).await?,
+                outcome = start(read) => Some(outcome),
+                () = preempted => None,
+            };
+            if let Some(outcome) = outcome {
+                return Ok((outcome?, Some(ticket)));
             }
+            run.readmit(&mut ticket).await?;
         }
     }
 
@@ -182,9 +208,13 @@ impl SchedulerSql {
             self.plan_and_run(&run.statement, request, operation, draws).instrument(run.log_span()).boxed()
         };
         let ordinary = move |operation: Operation| ordinary_with(operation, None);
+        let mode =
+            if matches!(operation, Operation::Update(_)) { LockMode::RowExclusive } else { LockMode::AccessShare };
         match operation {
             // A transaction has its own view of the tables, and so has a part of a result.
             _ if transaction.is_some() || context.part.is_some() => ordinary(operation),
+            // Only the ordinary path waits for `LOCK TABLE`.
+            _ if self.engine.node().state().locks().on_tables(mode).next().is_some() => ordinary(operation),
             Operation::Update(_) if context.settings.is_read_only() => ordinary(operation),
             Operation::Split(_) | Operation::Ingest(..) => ordinary(operation),
             Operation::Prepare => Box::pin(async move {

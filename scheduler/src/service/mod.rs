@@ -83,6 +83,10 @@ impl Service for SchedulerSql {
         run::Run::register(self.engine.for_request(context), sql, run::Kind::Prepare).note(Some(error));
     }
 
+    fn list_session(&self, context: &RequestContext) {
+        self.engine.registry.local.sessions.note_connection(context);
+    }
+
     fn begin<'a>(&'a self, context: &'a RequestContext) -> BoxFuture<'a, Result<String>> {
         Box::pin(async move { self.engine.transactions.begin(context.principal.owner()) })
     }

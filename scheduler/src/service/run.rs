@@ -159,6 +159,8 @@ impl Run {
         let outcome =
             outcome.map_err(|error| self.statement.dialect().reported(self.statement.hide_partition_keys(error)));
         self.note(outcome.as_ref().err());
+        self.statement.settle_locks().await;
+        self.statement.limit_idle_time();
         let Err(mut error) = outcome else { return outcome };
         if (error.condition == Some(Condition::Overloaded) || self.entry.stop_reason().is_some())
             && let Some(transaction) = self.statement.transaction()

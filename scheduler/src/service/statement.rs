@@ -69,12 +69,14 @@ impl StatementContext {
                 Ok(self.prepared(sql, outcome)?.map_or(Outcome::Declined, Outcome::Parts))
             }),
             Operation::Query => Box::pin(async move {
+                self.await_table_locks(sql, true).await?;
                 let reader = self.only_reading(true);
                 let outcome = self.request.before_deadline(reader.run_query(sql, parameters.clone())).await;
                 self.ran(sql, self.located(sql, parameters.as_ref(), outcome).await).map(Outcome::Rows)
             }),
             Operation::QueryMany => Box::pin(async { Ok(Outcome::Declined) }),
             Operation::Update(caller) => Box::pin(async move {
+                self.await_table_locks(sql, false).await?;
                 Ok(Outcome::Changed(match parameters {
                     Some(rows) => self.update_many_rows(sql, rows, &caller).await?,
                     None => self.update_row(sql, None, &caller).await?,
@@ -90,7 +92,13 @@ impl StatementContext {
         let is_harmless = verb.group() == Group::Setting
             || matches!(
                 verb,
-                Verb::Savepoint | Verb::Release | Verb::Rollback | Verb::Unlisten | Verb::Kill | Verb::Analyze
+                Verb::Savepoint
+                    | Verb::Release
+                    | Verb::Rollback
+                    | Verb::Unlisten
+                    | Verb::Kill
+                    | Verb::Analyze
+                    | Verb::Lock
             );
         if is_harmless || !chosen.unwrap_or_else(|| self.request.settings.is_read_only()) {
             return Ok(());

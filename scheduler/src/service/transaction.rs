@@ -84,13 +84,50 @@ impl StatementContext {
         {
             return self.node().confirm_repeated(written).await;
         }
-        Box::pin(self.transactions.commit(transaction, caller)).await.map_err(surface).map_err(|error| {
-            let mut error = self.hide_partition_keys(error);
-            if let Some(notice) = self.transactions.not_rolled_back(transaction, self.request.principal.owner()) {
-                error.message = format!("{}; {notice}", error.message);
-            }
-            error
-        })
+        let owner = Box::pin(self.before_commit(transaction, caller)).await?;
+        Box::pin(self.transactions.commit(transaction, owner.as_ref().unwrap_or(caller)))
+            .await
+            .map_err(surface)
+            .map_err(|error| {
+                let mut error = self.hide_partition_keys(error);
+                if let Some(notice) = self.transactions.not_rolled_back(transaction, self.request.principal.owner()) {
+                    error.message = format!("{}; {notice}", error.message);
+                }
+                error
+            })
+    }
+
+    /// Waits for the table locks of other sessions. Returns the caller in the session that has the transaction's own.
+    async fn before_commit(&self, id: &str, caller: &Caller) -> Result<Option<Caller>> {
+        if self.node().state().locks().is_empty() {
+            return Ok(None);
+        }
+        let Ok(transaction) = self.transactions.get(id) else { return Ok(None) };
+        if let Err(error) = self.inside(&transaction).called_by(caller).await_commit_locks().await {
+            self.transactions.roll_back(id).await;
+            return Err(error);
+        }
+        let Some(session) = transaction.locking_session() else { return Ok(None) };
+        let mut context = caller.context().clone();
+        context.session = Some(session);
+        Ok(Some(caller.clone().with_context(context)))
+    }
+
+    /// Releases the locks that the session no longer uses, before its client gets an answer.
+    pub(super) async fn settle_locks(&self) {
+        if let Some(session) = &self.request.session {
+            self.locks.settle(Some(session)).await;
+        }
+    }
+
+    /// Enforces `idle_in_transaction_session_timeout` after a statement. On the PostgreSQL port, the connection does.
+    pub(super) fn limit_idle_time(&self) {
+        if let (Some(transaction), Some(session)) = (self.transaction(), &self.request.session)
+            && let Some(limit) = self.request.settings.idle_timeout(true)
+            && session.activity().is_none()
+        {
+            self.transactions.end_if_idle(transaction, limit);
+        }
     }
 
     pub(crate) async fn roll_back_transaction(&self, transaction: &str) -> Result<()> {
@@ -98,6 +135,7 @@ impl StatementContext {
         // Before, since a failed script does not wait for slow owners; after, since a statement may still be running.
         self.warn_of_applied(transaction);
         self.transactions.roll_back(transaction).await;
+        self.settle_locks().await;
         self.warn_of_applied(transaction);
         Ok(())
     }

@@ -63,6 +63,8 @@ pub async fn create_request(
     parameters: Option<&RecordBatch>,
 ) -> Result<CreateRequest> {
     refuse_unsupported(&create)?;
+    // It concerns the session, not the stored table.
+    create.on_commit = None;
     let details = super::indexes::tuning::take(&mut create);
     let partition_by = create.partition_by.take().map(|all| expressions(&members(*all))).unwrap_or_default();
     let mut params = table_params(std::mem::replace(&mut create.table_options, CreateTableOptions::None))?;

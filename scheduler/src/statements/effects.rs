@@ -12,6 +12,9 @@ use crate::context::StatementContext;
 /// One slice for each module that has such functions.
 #[rustfmt::skip]
 static ALL: &[&[Effect]] = &[
+    super::locks::advisory::EFFECTS,
+    super::settings::set_config::EFFECTS,
+    super::signals::EFFECTS,
 ];
 
 /// A function that runs in the scheduler.
@@ -55,6 +58,7 @@ async fn run(effect: &'static Effect, call: Call) -> Result<ArrayRef> {
         // The cluster's own statements are not registered.
         return if request.query_id.is_none() { (effect.run)(call).await } else { Err(ended()) };
     };
+    entry.keep_running();
     let caller = call.statement.caller().gone_token();
     tokio::select! {
         biased;

@@ -124,6 +124,7 @@ impl StatementContext {
             | Statement::Catalog(_)
             | Statement::DropTable { .. }
             | Statement::Kill(_)
+            | Statement::Lock(_)
             | Statement::DiscardPending(_)
             | Statement::Optimize { .. }
             | Statement::Analyze { .. }

@@ -38,11 +38,6 @@ impl StatementContext {
         let (known, parsed) = match self.cached(call) {
             Some(cached) => (Some(cached), None),
             None => match self.parsed(sql).await? {
-                Statement::Query(statement) if super::settings::calls_set_config(&statement) => {
-                    let engine = self.collecting_assignments();
-                    let rows = Box::pin(engine.rows(call, None, Some(&statement))).await?;
-                    return Box::pin(engine.assign_collected()).await.map(|()| rows);
-                }
                 Statement::Query(statement) => (self.take_announced(call), Some(statement)),
                 Statement::Setting(statement) => return self.show_settings(&statement).map(single),
                 Statement::Explain { inner, analyze, verbose, tree } => {

@@ -4,7 +4,7 @@
 mod commands;
 mod parse;
 mod role;
-mod set_config;
+pub(super) mod set_config;
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use ancho_common::{
 };
 use ancho_frontend::{
     service::StatementKind,
-    session::{Isolation, Session, Settings, commands::SessionCommand, quoted, undo::Lasts},
+    session::{Isolation, Session, Settings, commands::SessionCommand, listing, quoted, undo::Lasts},
 };
 use ancho_planner::catalog::{CATALOG, INFORMATION_SCHEMA, SYSTEM_SCHEMA};
 use arrow::{
@@ -24,7 +24,7 @@ use arrow::{
 };
 use futures::FutureExt;
 
-pub(super) use self::set_config::calls_set_config;
+use self::set_config::Setter;
 use crate::context::StatementContext;
 
 /// A statement about the session's settings. Names are canonical.
@@ -68,7 +68,7 @@ impl SettingStatement {
     #[must_use]
     pub fn kind(&self) -> StatementKind {
         match self {
-            Self::Show(_) | Self::ShowAll => StatementKind::Query,
+            Self::Show(_) | Self::ShowAll | Self::Session(SessionCommand::ShowCustom(_)) => StatementKind::Query,
             _ => StatementKind::Update,
         }
     }
@@ -76,10 +76,8 @@ impl SettingStatement {
     /// The columns of its result.
     pub(super) fn schema(&self, dialect: SqlDialect) -> SchemaRef {
         let names = match self {
-            Self::Show(name) if dialect.is_postgresql() => {
-                let mut capitalized = ["DateStyle", "IntervalStyle", "TimeZone"].into_iter();
-                vec![capitalized.find(|other| other.eq_ignore_ascii_case(name)).unwrap_or(*name)]
-            }
+            Self::Show(name) if dialect.is_postgresql() => vec![listing::spelled(name)],
+            Self::Session(SessionCommand::ShowCustom(name)) => vec![name.as_str()],
             Self::ShowAll if dialect.is_postgresql() => vec!["name", "setting"],
             Self::Show(name) => vec![*name],
             Self::ShowAll => vec!["name", "value"],
@@ -95,9 +93,15 @@ impl StatementContext {
         let settings = self.settings();
         let columns: Vec<ArrayRef> = match statement {
             SettingStatement::Show(name) => vec![Arc::new(StringArray::from(vec![settings.get(name)?]))],
+            SettingStatement::Session(SessionCommand::ShowCustom(name)) => {
+                vec![Arc::new(StringArray::from(vec![settings.get(name)?]))]
+            }
             SettingStatement::ShowAll => {
                 let mut names: Vec<&str> = Settings::names().collect();
                 names.sort_unstable();
+                if self.dialect().is_postgresql() {
+                    names = listing::all(&settings).iter().map(|listed| listed.name).collect();
+                }
                 let values = names.iter().map(|name| settings.get(name)).collect::<Result<Vec<_>>>()?;
                 vec![Arc::new(StringArray::from(names)), Arc::new(StringArray::from(values))]
             }
@@ -110,11 +114,11 @@ impl StatementContext {
     /// Runs the statements that yield no rows.
     pub(super) async fn change_settings(&self, statement: SettingStatement) -> Result<u64> {
         match statement {
-            SettingStatement::Set { name, value } => self.assign(name, value, false).await?,
-            SettingStatement::SetLocal { name, value } => self.assign(name, value, true).await?,
+            SettingStatement::Set { name, value } => self.assign(name, value, false, Setter::Statement).await?,
+            SettingStatement::SetLocal { name, value } => self.assign(name, value, true, Setter::Statement).await?,
             SettingStatement::SetModes(modes) => {
                 for (name, value) in modes {
-                    self.assign(name, Some(value), false).await?;
+                    self.assign(name, Some(value), false, Setter::Statement).await?;
                 }
             }
             SettingStatement::ResetAll => self.reset_all()?,
@@ -127,7 +131,7 @@ impl StatementContext {
         Ok(0)
     }
 
-    async fn assign(&self, name: &'static str, mut value: Option<String>, is_local: bool) -> Result<()> {
+    async fn assign(&self, name: &str, mut value: Option<String>, is_local: bool, setter: Setter) -> Result<()> {
         if name == "search_path" {
             value = value.map(|path| path.replace("\"$user\"", &quoted(self.request.current_user())));
         }
@@ -153,11 +157,20 @@ impl StatementContext {
         if role::NAMES.contains(&name) {
             self.check_role(name, value.as_deref()).boxed().await?;
         }
-        let is_mode = name.starts_with("transaction_");
+        if wanted.is_tuned(name) {
+            self.request.notices.add(format!("{name} only tunes PostgreSQL, and has no effect"));
+        }
+        let is_mode = matches!(name, "transaction_isolation" | "transaction_read_only");
         match (self.transaction(), name) {
             (Some(transaction), "transaction_isolation") => transaction.choose_isolation(wanted.isolation),
             (Some(transaction), "transaction_read_only") => {
                 transaction.choose_read_only(self.settings().is_read_only(), wanted.is_read_only())
+            }
+            (None, _) if setter == Setter::Function && !is_mode => {
+                let entry = self.registry.local.of_request(&self.request);
+                let entry = entry.ok_or_else(|| Error::invalid("this caller has no session"))?;
+                let lasts = if is_local { Lasts::UntilEnd } else { Lasts::IfCommitted };
+                entry.change_settings(|log| log.set(self.session()?, name, value.as_deref(), lasts))
             }
             (None, _) if is_local || (is_mode && self.dialect().is_postgresql()) => {
                 self.request
@@ -173,7 +186,7 @@ impl StatementContext {
         }
     }
 
-    fn store_setting(&self, name: &'static str, value: Option<&str>, is_local: bool) -> Result<()> {
+    fn store_setting(&self, name: &str, value: Option<&str>, is_local: bool) -> Result<()> {
         let session = self.session()?;
         let Some(transaction) = self.transaction() else { return session.set(name, value) };
         let lasts = match (is_local, self.dialect().is_postgresql()) {
@@ -185,6 +198,7 @@ impl StatementContext {
     }
 
     fn reset_all(&self) -> Result<()> {
+        self.session()?.settings().other_names().iter().try_for_each(|name| self.store_setting(name, None, false))?;
         Settings::names()
             .filter(|name| !role::NAMES.contains(name))
             .try_for_each(|name| self.store_setting(name, None, false))

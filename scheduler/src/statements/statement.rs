@@ -99,6 +99,9 @@ pub enum Statement {
     /// About workload classes, and who has them.
     #[doc(hidden)]
     Workload(ClassChange),
+    /// `LOCK TABLE`.
+    #[doc(hidden)]
+    Lock(super::locks::tables::LockTables),
     /// `KILL QUERY`, with the ID.
     Kill(String),
     /// `DISCARD PENDING WRITES OF …`, with the dataset as written.
@@ -169,6 +172,7 @@ impl Statement {
             Verb::Purge => of_undo(whole(text, undo::purge)?),
             Verb::AlterSystem => of_undo(whole(text, undo::setting)?),
             Verb::Copy => Ok(Self::Copy(Box::new(Copy::parse(text)?.qualified(names)?))),
+            Verb::Lock => super::locks::tables::LockTables::parse(text, names).map(Self::Lock),
             Verb::Kill => simple(text, super::kill::id).map(Self::Kill),
             Verb::DiscardPending => {
                 let mut name = simple(text, super::discard::dataset)?;
@@ -236,6 +240,7 @@ impl Statement {
             }
             DfStatement::Reset(_) => Err(not_offered("RESET", SETTINGS)),
             DfStatement::Statement(mut sql) => {
+                super::temporary::normalize(&mut sql)?;
                 passes::run_on_statement(&mut sql)?;
                 names.qualify(&mut sql)?;
                 Self::classify_sql(*sql, None)
@@ -362,6 +367,7 @@ impl Statement {
             | Self::Catalog(_)
             | Self::DropTable { .. }
             | Self::Kill(_)
+            | Self::Lock(_)
             | Self::DiscardPending(_)
             | Self::Optimize { .. }
             | Self::Analyze { .. }

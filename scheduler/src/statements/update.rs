@@ -78,9 +78,11 @@ impl StatementContext {
             _ if !parts.is_empty() => self.run_parts(&parts, parameters, caller).await,
             Statement::Insert(statement) => self.insert(&statement, parameters, caller).await,
             Statement::CreateTable(create) => {
-                let create =
-                    async |engine: Self| engine.keeping_files().create_with_keys(&create, parameters, caller).await;
-                self.undoable("CREATE TABLE", create).await
+                let run = async |engine: Self| {
+                    let engine = engine.keeping_files();
+                    engine.with_on_commit(&create, engine.create_with_keys(&create, parameters, caller).boxed()).await
+                };
+                self.undoable("CREATE TABLE", run).await
             }
             Statement::Change(change) if change.truncations().is_some() => {
                 self.truncate_all(&change, caller).boxed().await
@@ -90,6 +92,7 @@ impl StatementContext {
             Statement::Copy(copy) => self.copy(&copy, parameters, caller).await,
             Statement::Setting(statement) => self.change_settings(statement).await,
             Statement::Workload(change) => self.change_classes(change).await,
+            Statement::Lock(statement) => self.lock_tables(&statement).boxed().await,
             Statement::Kill(id) => Box::pin(self.kill(&id)).await,
             Statement::DiscardPending(name) => {
                 let name = &object_name(&name)?;

@@ -44,6 +44,7 @@ impl Writer {
     ) -> Result<u64> {
         staged.touch(sent.values().flat_map(|sent| self.holders(target, &sent.route)));
         Box::pin(self.protect(&Calls::default(), target, &mut parts, caller)).await?;
+        self.pass_locks(|| vec![target.table_id], Some(&commit.request), caller).await?;
         let entries = commit.entries.as_ref().map(OwnWrite::transaction_parts).unwrap_or_default();
         let mut of_table: Vec<_> = parts.iter().map(|part| (target.table_id, part)).collect();
         of_table.extend(entries.iter().map(|part| (part.table, &part.staged)));
@@ -165,6 +166,10 @@ impl Writer {
             return Err(self.abort(own, caller, error).await);
         }
         let parts = own.parts();
+        let written = || parts.iter().map(|part| part.table).collect();
+        if let Err(error) = self.pass_locks(written, request.as_ref(), caller).await {
+            return Err(self.abort(own, caller, error).await);
+        }
         let of_tables: Vec<_> = parts.iter().map(|part| (part.table, &part.staged)).collect();
         let searched = own.keys().iter().filter(|(_, keys)| keys.depend_on_table()).map(|(table, _)| *table).collect();
         let turn = async { Ok::<_, Error>(Validation::begin(self, &of_tables, searched, Unit::Transaction).await) };

@@ -25,6 +25,7 @@ pub(crate) mod journal_uploads;
 pub(crate) mod keys;
 mod literal;
 pub mod load;
+mod locked;
 mod new_partitions;
 pub(crate) mod open_work;
 pub mod optimize;

@@ -51,6 +51,7 @@ const SCHEDULER: &[&str] = &[
     "temporary",
     "queries",
     "admission",
+    "locks",
     "cold_tier",
     "collector",
     "scrub",

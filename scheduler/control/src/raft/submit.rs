@@ -106,6 +106,7 @@ async fn submit(node: &RaftNode, command: AnyCommand) -> Result<AnyOutcome> {
             (Need::of(&node.state(), command), is_ddl(command))
         }
         AnyCommand::Added(crate::state::AddedCommand::Departures(_)) => (Need::None, false),
+        AnyCommand::Added(crate::state::AddedCommand::Locks(_)) => (Need::None, false),
         AnyCommand::Added(crate::state::AddedCommand::RecordCheckpoints { .. }) => (Need::None, false),
         AnyCommand::Added(crate::state::AddedCommand::Counter(change)) => {
             (if change.needs_catalog(&node.state()) { Need::BestEffort } else { Need::None }, false)

@@ -30,6 +30,7 @@ pub enum AddedCommand {
     Enums(Box<super::EnumChange>),
     /// Changes of roles, owners and privileges: all or none.
     Access(Vec<super::roles::AccessChange>),
+    Locks(super::locks::LockChange),
     #[cfg(test)]
     Probe(super::tests::added::Probe),
 }
@@ -39,6 +40,7 @@ pub enum AddedCommand {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AddedOutcome {
+    Lock(super::locks::LockOutcome),
     #[cfg(test)]
     Probed(u64),
 }

@@ -86,6 +86,7 @@ impl ClusterState {
                 super::AddedCommand::Sequences(change) => self.change_sequence(*change).map(AnyOutcome::from),
                 super::AddedCommand::Counter(change) => self.change_counter(*change).map(AnyOutcome::from),
                 super::AddedCommand::Enums(change) => self.change_enum(*change).map(AnyOutcome::from),
+                super::AddedCommand::Locks(change) => Ok(self.change_locks(change, now_ms)),
                 #[cfg(test)]
                 super::AddedCommand::Probe(probe) => probe.apply(self),
             },
@@ -93,6 +94,7 @@ impl ClusterState {
     }
 
     pub(super) fn execute(&mut self, command: Command, now_ms: u64) -> Applied {
+        self.check_locks(&command)?;
         match command {
             Command::InitCluster { cluster_id } => self.init_cluster(cluster_id),
             Command::RaiseClusterVersion { to } => self.raise_cluster_version(to),

@@ -88,6 +88,8 @@ pub struct ClusterState {
     /// Tables whose other writers are asked to wait.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) reservations: BTreeMap<TableId, super::reads::Reservation>,
+    #[serde(default, skip_serializing_if = "super::locks::Locks::is_empty")]
+    pub(crate) locks: Arc<super::locks::Locks>,
     #[serde(default, skip_serializing_if = "super::aborted::AbortedWrites::is_empty")]
     pub(crate) aborted: Arc<super::aborted::AbortedWrites>,
     /// The latest relayout of each table.

@@ -46,6 +46,8 @@ mod journal;
 mod layout;
 mod loads;
 pub mod locations;
+#[doc(hidden)]
+pub mod locks;
 pub mod lookup;
 mod materialized;
 mod moves;

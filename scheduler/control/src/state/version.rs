@@ -59,6 +59,7 @@ impl AnyCommand {
                 super::AddedCommand::WorkloadClasses(_)
                 | super::AddedCommand::Access(_)
                 | super::AddedCommand::Departures(_)
+                | super::AddedCommand::Locks(_)
                 | super::AddedCommand::Sequences(_)
                 | super::AddedCommand::Counter(_)
                 | super::AddedCommand::Enums(_)

@@ -31,7 +31,8 @@ pub fn all(settings: &Settings) -> Vec<Listed> {
     let own = own.filter_map(|name| {
         let (value, default) = (settings.get(name).ok()?, defaults.get(name).ok()?);
         let milliseconds = |text: &str| super::values::duration(text).unwrap_or_default().as_millis().to_string();
-        let listed = Listed { name: spelled(name), is_read_only: super::settings::is_read_only(name), ..Listed::default() };
+        let listed =
+            Listed { name: spelled(name), is_read_only: super::settings::is_read_only(name), ..Listed::default() };
         Some(if name.ends_with("_timeout") {
             let (value, default) = (milliseconds(&value), milliseconds(&default));
             Listed { value, default, vartype: "integer", unit: Some("ms"), range: Some(("0", "2147483647")), ..listed }

@@ -7,8 +7,7 @@ use super::values;
 
 const MEMORY: [(&str, f64); 5] =
     [("TB", 1_099_511_627_776.0), ("GB", 1_073_741_824.0), ("MB", 1_048_576.0), ("kB", 1024.0), ("B", 1.0)];
-const TIME: [(&str, f64); 6] =
-    [("d", 86_400e6), ("h", 3600e6), ("min", 60e6), ("s", 1e6), ("ms", 1000.0), ("us", 1.0)];
+const TIME: [(&str, f64); 6] = [("d", 86_400e6), ("h", 3600e6), ("min", 60e6), ("s", 1e6), ("ms", 1000.0), ("us", 1.0)];
 
 static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| {
     let (mut all, mut effect) = (Vec::new(), Effect::Tuning);

@@ -128,6 +128,14 @@ impl Session {
         self.state().activity
     }
 
+    /// Notes that the scheduler runs a statement of it.
+    #[doc(hidden)]
+    pub fn note_statement(&self) {
+        if let Some(activity) = &mut self.state().activity {
+            activity.control = None;
+        }
+    }
+
     /// Also makes it known as such a connection.
     pub(crate) fn change_activity(&self, change: impl FnOnce(&mut Activity)) {
         change(self.state().activity.get_or_insert_with(Activity::new));
@@ -167,6 +175,9 @@ impl Session {
             return Err(too_large(format!(
                 "custom settings may have {MAX_OTHER_BYTES_IN_COOKIE} bytes together, since they travel in a cookie"
             )));
+        }
+        if state.activity.is_none() && changed.idle_timeout(false).is_some() {
+            return Err(Error::unsupported("idle_session_timeout is supported only on the PostgreSQL port"));
         }
         state.settings = changed;
         state.version = state.version.saturating_add(1);

@@ -40,8 +40,6 @@ pub mod reorders;
 pub mod scope;
 pub mod scrub;
 pub mod session_functions;
-#[doc(hidden)]
-pub mod set_config;
 mod source_catalogs;
 pub mod system;
 pub mod table;

@@ -62,8 +62,7 @@ impl SessionValues {
 #[must_use]
 pub fn are_called(plan: &LogicalPlan) -> bool {
     let is_call = |part: &Expr| {
-        Ok(super::postgres::is_call(part)
-            || matches!(part, Expr::ScalarFunction(call) if NAMES.contains(&call.name()) || call.name() == super::set_config::SET_CONFIG))
+        Ok(super::postgres::is_call(part) || matches!(part, Expr::ScalarFunction(call) if NAMES.contains(&call.name())))
     };
     let walk = plan.apply_plans(|node| {
         node.apply_expressions(|expr| {

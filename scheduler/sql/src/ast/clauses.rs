@@ -215,7 +215,7 @@ fn of_select(select: &mut Select) -> Result<()> {
         _ => false,
     };
     refuse(&[
-        (select.into.is_some(), "SELECT INTO (write CREATE TABLE … AS)"),
+        (select.into.is_some(), "SELECT INTO inside another statement"),
         (!select.connect_by.is_empty(), "CONNECT BY (write WITH RECURSIVE)"),
         (select.projection.iter().any(has_pattern), "* ILIKE"),
         (select.exclude.is_some(), "EXCLUDE after the select list"),

@@ -10,6 +10,7 @@ use ancho_frontend::{
 };
 use futures::FutureExt;
 
+use super::Setter;
 use crate::context::StatementContext;
 
 impl StatementContext {
@@ -35,6 +36,7 @@ impl StatementContext {
             (SessionCommand::DiscardAll, None) => {
                 self.reset_role()?;
                 self.drop_temporary().await?;
+                self.locks.unlock_all(self.session()?);
                 self.session()?.deallocate(&Deallocate::All)?;
                 self.reset_all()
             }
@@ -42,6 +44,10 @@ impl StatementContext {
                 self.undoable("DISCARD TEMP", |engine| async move { engine.drop_temporary().await }).await
             }
             (SessionCommand::SetConstraints { names, defers }, _) => self.set_constraints(&names, defers).boxed().await,
+            (SessionCommand::SetCustom { name, value, is_local }, _) => {
+                self.assign(&name, value, is_local, Setter::Statement).await
+            }
+            (SessionCommand::ShowCustom(_), _) => Err(Error::invalid("this statement yields rows; run it as a query")),
             (SessionCommand::Nothing, _) => Ok(()),
         }
     }

@@ -3,7 +3,7 @@ use ancho_common::{
     error::{Condition, Error, Result},
     sql_text::{Kind, Scanner, Text, Token, Verb},
 };
-use ancho_frontend::session::{Isolation, Settings, quoted};
+use ancho_frontend::session::{Isolation, Settings, commands::SessionCommand, quoted};
 
 use super::SettingStatement;
 
@@ -17,6 +17,9 @@ impl SettingStatement {
         let mut rest: Vec<Token<'_>> = tokens.skip(1).take(MAX_TOKENS + 1).collect();
         let is_whole = rest.len() <= MAX_TOKENS && !rest.iter().any(|token| token.unterminated);
         while rest.pop_if(|token| token.text == ";").is_some() {}
+        if is_whole && let Some(command) = custom(sql.verb(), &rest) {
+            return Some(command.map(Self::Session));
+        }
         match sql.verb() {
             Verb::Show if !is_whole => None,
             Verb::Show if is(&rest, &["all"]) => Some(Ok(Self::ShowAll)),
@@ -72,6 +75,33 @@ fn setting(tokens: &[Token<'_>]) -> Result<&'static str> {
         [first, dot, second, ..] if dot.text == "." => Settings::canonical(&format!("{}.{}", first.text, second.text)),
         _ => Err(Error::invalid("expected the name of a setting, as in SET name = value")),
     }
+}
+
+/// The statement, if it is about a custom setting such as `app.tenant`.
+fn custom(verb: Verb, tokens: &[Token<'_>]) -> Option<Result<SessionCommand>> {
+    let name = |tokens: &[Token<'_>]| {
+        let part = |part: &[Token<'_>]| if let [one] = part { text(one) } else { None };
+        Settings::custom(&tokens.split(|token| token.text == ".").map(part).collect::<Option<Vec<_>>>()?.join("."))
+    };
+    Some(match verb {
+        Verb::Show => Ok(SessionCommand::ShowCustom(name(tokens)?)),
+        Verb::Reset => Ok(SessionCommand::SetCustom { name: name(tokens)?, value: None, is_local: false }),
+        Verb::Set => {
+            let scope = |word: &str| after(tokens, &[word]).filter(|rest| after(rest, &["."]).is_none());
+            let (is_local, tokens) =
+                (scope("local").is_some(), scope("local").or_else(|| scope("session")).unwrap_or(tokens));
+            let operator = tokens.iter().position(|token| token.text == "=" || token.is("to"))?;
+            let (name, values) = (name(&tokens[..operator])?, &tokens[operator + 1..]);
+            match (is(values, &["default"]), value(&name, values)) {
+                (true, _) => Ok(SessionCommand::SetCustom { name, value: None, is_local }),
+                (false, None) => {
+                    Err(Error::invalid(format!("the value of {name} must be a string, a number or a name")))
+                }
+                (false, value) => Ok(SessionCommand::SetCustom { name, value, is_local }),
+            }
+        }
+        _ => return None,
+    })
 }
 
 fn parse_set(tokens: &[Token<'_>]) -> Result<SettingStatement> {
@@ -255,7 +285,7 @@ mod tests {
         }
         for (sql, kind) in [
             ("SET", ErrorKind::Invalid),
-            ("SET work_mem = 1", ErrorKind::Invalid),
+            ("SET worker_mem = 1", ErrorKind::Invalid),
             ("SET timezone =", ErrorKind::Invalid),
             ("SET timezone = 'a", ErrorKind::Invalid),
             ("SET timezone = $1", ErrorKind::Invalid),

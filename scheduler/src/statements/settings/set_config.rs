@@ -1,59 +1,59 @@
-//! `SELECT set_config(…)`. Planning folds the calls into constants and collects them; they take effect afterwards.
-use std::ops::ControlFlow;
+//! `set_config(name, value, is_local)`: `SET` as a function.
+use std::sync::Arc;
 
-use ancho_common::{dialect::folded, error::Result, walk::walk_expressions};
+use ancho_common::error::{Condition, Error, Result};
 use ancho_frontend::session::Settings;
-use ancho_planner::catalog::set_config::{self, Assignment, SET_CONFIG, misplaced};
-use datafusion::{
-    execution::SessionState,
-    logical_expr::sqlparser::ast::{Expr, SelectItem, Statement as Sql},
-    sql::parser::Statement as DfStatement,
+use ancho_planner::catalog::effects::Declaration;
+use arrow::{
+    array::{Array, ArrayRef, AsArray, StringArray},
+    datatypes::DataType,
 };
 
-use crate::context::StatementContext;
+use crate::{
+    context::StatementContext,
+    statements::effects::{Call, Effect},
+};
 
-/// Whether a query has calls, and evaluates each exactly once.
-pub(crate) fn calls_set_config(statement: &DfStatement) -> bool {
-    let DfStatement::Statement(sql) = statement else { return false };
-    let Sql::Query(query) = sql.as_ref() else { return false };
-    let Some(select) = query.body.as_select() else { return false };
-    let is_filtered = select.prewhere.is_some() || select.selection.is_some() || select.having.is_some();
-    if !select.from.is_empty() || is_filtered || query.limit_clause.is_some() {
-        return false;
+pub(crate) static EFFECTS: &[Effect] = &[Effect {
+    declaration: Declaration {
+        name: "set_config",
+        forms: &[&[DataType::Utf8, DataType::Utf8, DataType::Boolean]],
+        returns: DataType::Utf8,
+    },
+    run: |call| Box::pin(set_all(call)),
+}];
+
+async fn set_all(call: Call) -> Result<ArrayRef> {
+    let [names, values, are_local] = call.arguments.as_slice() else {
+        return Err(Error::internal("set_config takes three arguments"));
+    };
+    let (names, values, are_local) = (names.as_string::<i32>(), values.as_string::<i32>(), are_local.as_boolean());
+    let mut results = Vec::new();
+    for row in 0..call.rows {
+        if names.is_null(row) {
+            return Err(Error::invalid("set_config needs the name of a setting").with(Condition::BadArgument));
+        }
+        let value = values.is_valid(row).then(|| values.value(row).to_owned());
+        let is_local = are_local.is_valid(row) && are_local.value(row);
+        results.push(call.statement.set_config(names.value(row), value, is_local).await?);
     }
-    let mut calls = 0;
-    let _: ControlFlow<()> = walk_expressions(sql.as_ref(), |expr| {
-        calls += usize::from(is_call(expr));
-        ControlFlow::Continue(())
-    });
-    let columns = select.projection.iter().filter(
-        |item| matches!(item, SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } if is_call(expr)),
-    );
-    calls > 0 && calls == columns.count()
-}
-
-fn is_call(expr: &Expr) -> bool {
-    let Expr::Function(call) = expr else { return false };
-    call.name.0.last().and_then(|part| part.as_ident()).is_some_and(|name| folded(name) == SET_CONFIG)
+    Ok(Arc::new(StringArray::from(results)))
 }
 
 impl StatementContext {
-    pub(crate) fn register_set_config(&self, session: &mut SessionState) -> Result<()> {
-        let collecting = self.assignments.clone().map(|all| (all, self.request.settings.clone()));
-        set_config::register(session, move |assignment: Assignment| {
-            let (all, mut settings) = collecting.clone().ok_or_else(misplaced)?;
-            settings.set(&assignment.name, assignment.value.as_deref())?;
-            let value = settings.get(&assignment.name);
-            all.lock().push(assignment);
-            value
-        })
+    /// Returns the new value.
+    async fn set_config(&self, name: &str, value: Option<String>, is_local: bool) -> Result<String> {
+        let name = Settings::key(name)?;
+        self.assign(&name, value, is_local, Setter::Function).await?;
+        let mut current = self.for_request(&self.request);
+        current.request.settings = self.session()?.settings();
+        current.settings().get(&name)
     }
+}
 
-    pub(crate) async fn assign_collected(&self) -> Result<()> {
-        let all = self.assignments.as_ref().map(|all| std::mem::take(&mut *all.lock())).unwrap_or_default();
-        for Assignment { name, value, is_local } in all {
-            self.assign(Settings::canonical(&name)?, value, is_local).await?;
-        }
-        Ok(())
-    }
+/// What changes a setting. Outside a transaction, the change of a function ends with a statement that fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Setter {
+    Statement,
+    Function,
 }

@@ -1,6 +1,7 @@
 //! The transactions that this scheduler has begun.
 mod definitions;
 mod extensions;
+mod locks;
 mod savepoints;
 
 use std::{
@@ -100,6 +101,7 @@ struct Inner {
     /// The mode that `SET TRANSACTION` chose.
     read_only: Option<bool>,
     settings: SettingsLog,
+    locks: locks::HeldLocks,
     savepoints: Vec<savepoints::Savepoint>,
     /// From its first savepoint on.
     log: Option<Arc<WriteLog>>,
@@ -124,6 +126,7 @@ impl Inner {
             self.settings.roll_back_to(0);
         }
         self.savepoints.clear();
+        self.locks = locks::HeldLocks::default();
         if let Some(defining) = &self.defining {
             defining.cancel();
         }
@@ -156,6 +159,7 @@ impl Transaction {
             reserved: None,
             read_only: None,
             settings: SettingsLog::default(),
+            locks: locks::HeldLocks::default(),
             savepoints: Vec::new(),
             log: None,
             definitions: Definitions::default(),
@@ -242,6 +246,7 @@ impl Transaction {
     #[must_use]
     pub fn sees(&self, newest: &Arc<ClusterState>) -> Arc<ClusterState> {
         let mut inner = self.inner.lock();
+        inner.renew_after_lock(&self.reads, newest);
         if let Some(claim) = &inner.claim {
             claim.narrow_to(newest);
         }
@@ -313,6 +318,7 @@ impl Transaction {
         let turn = self.turn.lock().await;
         let mut inner = self.inner.lock();
         inner.touched = Instant::now();
+        inner.locks.begin_statement();
         // Statements without a pause between them leave `suspend` no turn.
         if inner.is_unchanged() && inner.snapshot.take_if(|(_, since)| since.elapsed() >= MAX_AGE).is_some() {
             (inner.claim, inner.is_suspended) = (None, true);
@@ -340,6 +346,7 @@ impl Transaction {
         let mut inner = self.inner.lock();
         inner.failed.get_or_insert_with(|| error.clone());
         (inner.reserved, inner.claim) = (None, None);
+        inner.release_after_failure();
     }
 
     /// As [`fail`](Self::fail), unless a commit has begun. Returns whether it has failed.

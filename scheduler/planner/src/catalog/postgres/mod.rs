@@ -2,6 +2,7 @@
 //!
 //! Only a statement that names one of them is planned in a session that has them.
 mod access_lists;
+pub mod connection;
 mod dead_branches;
 mod default_text;
 mod dependencies;
@@ -49,7 +50,7 @@ use datafusion::{
 };
 use futures::future::BoxFuture;
 
-pub use self::origins::with_origins;
+pub use self::{connection::Connection, origins::with_origins};
 use self::{
     functions::{CatalogFunction, KEYWORDS, Keywords},
     model::Catalog,
@@ -59,14 +60,6 @@ use super::{CATALOG, INFORMATION_SCHEMA, guard::Guard, object_name, scope::Scope
 use crate::distribute::topology::Topology;
 
 pub(super) const PG_CATALOG: &str = "pg_catalog";
-
-/// What the catalog shows of a client's connection, as an extension of its sessions.
-pub struct Connection {
-    /// For `pg_backend_pid()`.
-    pub process_id: Option<i32>,
-    /// The name and value of each setting.
-    pub settings: Box<dyn Fn() -> Vec<(&'static str, String)> + Send + Sync>,
-}
 
 /// Whether `pg_catalog` has a table of this name.
 pub(super) fn has_table(name: &str) -> bool {

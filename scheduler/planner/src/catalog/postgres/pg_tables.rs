@@ -74,11 +74,8 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
         "pg_roles" | "pg_authid" | "pg_user" | "pg_shadow" | "pg_group" | "pg_auth_members" => {
             roles::fill(table, catalog, rows)
         }
-        "pg_settings" => {
-            for (name, value) in catalog.connection.iter().flat_map(|connection| (connection.settings)()) {
-                row!(rows, name: name, setting: value, vartype: "string");
-            }
-        }
+        "pg_locks" => super::connection::locks(catalog, rows),
+        "pg_settings" => super::connection::settings(catalog, rows),
         "pg_tablespace" => row!(rows, oid: TABLESPACE, spcname: "pg_default", spcowner: DATABASE_OWNER),
         "pg_type" => types(rows),
         _ => relations_of_one_kind(table, catalog, rows),

@@ -18,6 +18,7 @@ use datafusion::{
 
 use super::{
     PG_CATALOG,
+    connection::{self, ACTIVITY, Backend},
     layouts::{self, Layout},
     model::Catalog,
     pg_tables, standard_views,
@@ -145,21 +146,23 @@ impl CatalogTable {
     }
 
     pub fn column(&self, name: &str) -> Option<Vec<Value>> {
-        self.rows(&[self.layout.columns.index_of(name).ok()?]).columns.pop().map(|(_, values)| values)
+        let at = self.layout.columns.index_of(name).ok().filter(|_| self.layout.name != ACTIVITY)?;
+        self.rows(&[at], &[]).columns.pop().map(|(_, values)| values)
     }
 
-    fn rows(&self, projection: &[usize]) -> Rows {
+    fn rows(&self, projection: &[usize], backends: &[Backend]) -> Rows {
         let columns = projection.iter().map(|at| (*at, Vec::new())).collect();
         let mut rows = Rows { layout: self.layout, columns, count: 0 };
         match self.layout.schema {
+            PG_CATALOG if self.layout.name == ACTIVITY => connection::activity(&self.catalog, backends, &mut rows),
             PG_CATALOG => pg_tables::fill(self.layout.name, &self.catalog, &mut rows),
             _ => standard_views::fill(self.layout.name, &self.catalog, &mut rows),
         }
         rows
     }
 
-    fn batch(&self, projection: &[usize]) -> Result<RecordBatch> {
-        let (rows, schema) = (self.rows(projection), &self.layout.columns);
+    fn batch(&self, projection: &[usize], backends: &[Backend]) -> Result<RecordBatch> {
+        let (rows, schema) = (self.rows(projection, backends), &self.layout.columns);
         let arrays = rows.columns.iter().map(|(at, values)| to_array(values, schema.field(*at).data_type()));
         let (arrays, options) =
             (arrays.collect::<Result<Vec<_>>>()?, RecordBatchOptions::new().with_row_count(Some(rows.count)));
@@ -185,7 +188,9 @@ impl TableProvider for CatalogTable {
         _: Option<usize>,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
         let all: Vec<usize> = (0..self.layout.required.len()).collect();
-        let batch = self.batch(projection.unwrap_or(&all))?;
+        let backends =
+            if self.layout.name == ACTIVITY { connection::backends(&self.catalog).await? } else { Vec::new() };
+        let batch = self.batch(projection.unwrap_or(&all), &backends)?;
         let schema = batch.schema();
         let plan: Arc<dyn ExecutionPlan> = MemorySourceConfig::try_new_exec(&[vec![batch]], schema, None)?;
         Ok(plan)

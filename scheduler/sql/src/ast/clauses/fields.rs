@@ -19,9 +19,9 @@ macro_rules! classified {
 classified! {
     CreateTable {
         used: or_replace temporary if_not_exists name columns constraints table_options query like partition_by
-            cluster_by;
-        refused: external dynamic global transient volatile iceberg snapshot hive_distribution hive_formats file_format
-            location without_rowid clone version comment on_commit on_cluster primary_key order_by clustered_by inherits
+            cluster_by global on_commit;
+        refused: external dynamic transient volatile iceberg snapshot hive_distribution hive_formats file_format
+            location without_rowid clone version comment on_cluster primary_key order_by clustered_by inherits
             partition_of for_values strict copy_grants enable_schema_evolution change_tracking
             data_retention_time_in_days max_data_extension_time_in_days default_ddl_collation with_aggregation_policy
             with_row_access_policy with_storage_lifecycle_policy with_tags external_volume base_location catalog

@@ -23,6 +23,8 @@ pub(super) struct Savepoint {
     pub(super) steps: usize,
     writes: usize,
     settings: usize,
+    /// How many locks the transaction had.
+    pub(super) locks: usize,
 }
 
 impl Inner {
@@ -69,6 +71,7 @@ impl Transaction {
             steps: inner.definitions.steps.len(),
             writes,
             settings: inner.settings.position(),
+            locks: inner.locks.grants.len(),
         };
         inner.savepoints.push(savepoint);
         Ok(())
@@ -99,6 +102,7 @@ impl Transactions {
             inner.redefined = None;
             inner.definitions.displaced.clone_from(&saved.displaced);
             inner.settings.roll_back_to(saved.settings);
+            inner.locks.grants.truncate(saved.locks);
             (inner.rows, inner.read_only, inner.touched) = (saved.rows, saved.read_only, Instant::now());
             saved
         };

@@ -1,0 +1,245 @@
+//! `LOCK TABLE`, and the waits of other statements for it.
+//!
+//! Unlike in PostgreSQL, a statement takes the lock that it implies only if another session holds a conflicting one. So
+//! statements cost nothing more while no table is locked, and `LOCK TABLE` does not wait for open writes: their commits
+//! wait for it.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use ancho_common::{
+    error::{Error, Refinement, Result},
+    ids::TableId,
+    sql_text::{Group, Text, Verb},
+};
+use ancho_control::state::{
+    ClusterState, Privilege, TableName,
+    locks::{LockMode, LockTarget},
+    lookup::existing,
+};
+use ancho_planner::catalog::{names::Names, object_name};
+use ancho_sql::parse::statement::{expect, simple, table, takes};
+use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser, tokenizer::Token};
+use futures::FutureExt;
+
+use super::{Scope, Taken};
+use crate::{context::StatementContext, locks::owner, permit::Need, statements::dml};
+
+/// How long `LOCK TABLE` waits for the other schedulers to learn of it. The writes of a slower one wait at their commits.
+const ANNOUNCEMENT_WAIT: Duration = Duration::from_millis(500);
+
+/// Longer ones before their prefixes.
+const MODES: [(&str, LockMode); 8] = [
+    ("ACCESS SHARE", LockMode::AccessShare),
+    ("ROW SHARE", LockMode::RowShare),
+    ("ROW EXCLUSIVE", LockMode::RowExclusive),
+    ("SHARE UPDATE EXCLUSIVE", LockMode::ShareUpdateExclusive),
+    ("SHARE ROW EXCLUSIVE", LockMode::ShareRowExclusive),
+    ("SHARE", LockMode::Share),
+    ("EXCLUSIVE", LockMode::Exclusive),
+    ("ACCESS EXCLUSIVE", LockMode::AccessExclusive),
+];
+
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct LockTables {
+    names: Vec<ObjectName>,
+    mode: LockMode,
+    waits: bool,
+}
+
+impl LockTables {
+    pub(crate) fn parse(text: &Text, names: &Names<'_>) -> Result<Self> {
+        let mut statement = simple(text, Self::read)?;
+        statement.names.iter_mut().try_for_each(|name| names.existing(name))?;
+        Ok(statement)
+    }
+
+    fn read(parser: &mut Parser<'_>) -> Result<Self, String> {
+        takes(parser, "TABLE");
+        let mut names = Vec::new();
+        while names.is_empty() || parser.consume_token(&Token::Comma) {
+            // No table has descendants.
+            takes(parser, "ONLY");
+            names.push(table(parser)?);
+            let _ = parser.consume_token(&Token::Mul);
+        }
+        let mut mode = LockMode::AccessExclusive;
+        if takes(parser, "IN") {
+            mode = MODES.into_iter().find(|(words, _)| takes(parser, words)).ok_or("unknown mode")?.1;
+            expect(parser, "MODE")?;
+        }
+        Ok(Self { names, mode, waits: !takes(parser, "NOWAIT") })
+    }
+}
+
+/// The table of this name, or those that the view of this name reads.
+fn tables_of(state: &ClusterState, name: &TableName) -> BTreeSet<TableId> {
+    let (mut tables, mut seen, mut next) = (BTreeSet::new(), BTreeSet::new(), vec![name]);
+    while let Some(name) = next.pop() {
+        if seen.insert(name) {
+            tables.extend(state.table(name).map(|table| table.id));
+            next.extend(state.view(name).into_iter().flat_map(|view| &view.reads));
+        }
+    }
+    tables
+}
+
+/// The strongest mode that a statement of this kind may imply.
+fn strongest_mode(verb: Verb, is_query: bool) -> Option<LockMode> {
+    match (verb, verb.group()) {
+        (_, Group::Metadata | Group::Setting | Group::Users | Group::Control) => None,
+        _ if is_query => Some(LockMode::AccessShare),
+        (Verb::Insert | Verb::Update | Verb::Delete | Verb::Merge | Verb::Copy, _) | (_, Group::Query) => {
+            Some(LockMode::RowExclusive)
+        }
+        (Verb::Analyze | Verb::Optimize | Verb::Vacuum | Verb::Comment | Verb::CreateSnapshot, _) => {
+            Some(LockMode::ShareUpdateExclusive)
+        }
+        _ => Some(LockMode::AccessExclusive),
+    }
+}
+
+/// The table that a statement uses with a privilege, and the mode that this implies.
+fn implied(need: &Need, verb: Verb, strongest: LockMode) -> Option<(&TableName, LockMode)> {
+    match need {
+        Need::Table(Privilege::Select, name) => Some((name, LockMode::AccessShare)),
+        // An index.
+        Need::Table(Privilege::Alter, name) if verb == Verb::Create => Some((name, LockMode::Share)),
+        Need::Table(_, name) => Some((name, strongest)),
+        _ => None,
+    }
+}
+
+impl StatementContext {
+    pub(crate) async fn lock_tables(&self, statement: &LockTables) -> Result<u64> {
+        let Some(transaction) = self.transaction() else {
+            return Err(Error::invalid("LOCK TABLE needs a transaction").refined(Refinement::NoTransaction));
+        };
+        let LockTables { names, mode, waits } = statement;
+        let mut is_new = false;
+        for name in names {
+            let (name, mut locked) = (object_name(name)?, BTreeSet::new());
+            // The former holder may have dropped or replaced the table.
+            loop {
+                let state = self.state_for_locks().await?;
+                self.check_may_lock(&state, &name, *mode)?;
+                let Some(id) = tables_of(&state, &name).into_iter().find(|id| !locked.contains(id)) else { break };
+                // A dump takes weak locks one by one, and must keep its snapshot.
+                let renews = mode.conflicts_with(LockMode::RowExclusive) || self.is_locked(&state, id, *mode);
+                let taken = self.take_lock((LockTarget::Table(id), *mode), Scope::Transaction, *waits).await?;
+                if taken == Taken::Not {
+                    let text = format!("table {name} is locked by another session");
+                    return Err(Error::conflict(text).refined(Refinement::LockNotAvailable));
+                }
+                if taken == Taken::Now && renews {
+                    transaction.note_lock(false);
+                }
+                is_new |= taken == Taken::Now;
+                locked.insert(id);
+            }
+        }
+        if is_new {
+            self.peers().serving(ANNOUNCEMENT_WAIT).await;
+        }
+        Ok(0)
+    }
+
+    /// The newest tables, unless the transaction has its own.
+    async fn state_for_locks(&self) -> Result<Arc<ClusterState>> {
+        if self.sees_own_definitions() { self.state().await } else { self.node().linearizable().await }
+    }
+
+    fn check_may_lock(&self, state: &ClusterState, name: &TableName, mode: LockMode) -> Result<()> {
+        if state.view(name).is_none() {
+            existing(state, name)?;
+        }
+        let (needed, others): (_, &[Privilege]) = match mode {
+            LockMode::AccessShare => (Privilege::Select, &[]),
+            LockMode::RowExclusive => (Privilege::Update, &[Privilege::Insert, Privilege::Delete]),
+            _ => (Privilege::Update, &[Privilege::Delete]),
+        };
+        let access = self.access(state)?;
+        // A view locks the tables that it reads.
+        let tables = tables_of(state, name).into_iter().filter_map(|id| state.tables.get(&id));
+        let inner = tables.map(|table| &table.name).filter(|_| mode != LockMode::AccessShare);
+        for name in inner.chain([name]) {
+            if !others.iter().any(|other| access.holds(*other, name)) {
+                access.require(needed, name)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_locked(&self, state: &ClusterState, table: TableId, mode: LockMode) -> bool {
+        let own = self.lock_owner().as_ref().map(owner);
+        state.locks().on_tables(mode).any(|(locked, lock)| locked == table && Some(lock.request.session) != own)
+    }
+
+    /// Waits before a statement while another session has locked one of its tables against it.
+    pub(crate) async fn await_table_locks(&self, sql: &Text, is_query: bool) -> Result<()> {
+        let Some(strongest) = strongest_mode(sql.verb(), is_query) else { return Ok(()) };
+        if self.node().state().locks().on_tables(strongest).next().is_none() || self.request.session.is_none() {
+            return Ok(());
+        }
+        let wait = async {
+            let state = self.state_for_locks().await?;
+            // The statement reports its mistakes itself, and takes no lock then.
+            let modes = self.implied_modes(sql, &state, strongest).unwrap_or_default();
+            if self.take_implied(modes).await?
+                && let Some(transaction) = self.transaction()
+            {
+                transaction.note_lock(false);
+            }
+            Ok::<_, Error>(())
+        };
+        self.request.before_deadline(wait.boxed()).await
+    }
+
+    fn implied_modes(
+        &self,
+        sql: &Text,
+        state: &ClusterState,
+        strongest: LockMode,
+    ) -> Result<BTreeMap<TableId, LockMode>> {
+        let (parts, mut modes) = (dml::with::split(sql)?, BTreeMap::new());
+        for text in parts.iter().map(|part| &part.sql).chain(parts.is_empty().then_some(sql)) {
+            let statement = self.parse(text, state)?;
+            self.authorize(&statement, state)?;
+            for need in Self::needs_of(&statement, state)? {
+                let Some((name, mode)) = implied(&need, sql.verb(), strongest) else { continue };
+                // Changing a view leaves its tables alone.
+                if mode == LockMode::AccessShare || state.view(name).is_none() {
+                    for table in tables_of(state, name) {
+                        let known: &mut LockMode = modes.entry(table).or_insert(mode);
+                        *known = mode.max(*known);
+                    }
+                }
+            }
+        }
+        Ok(modes)
+    }
+
+    /// Takes those of the locks that conflict with another session's. Returns whether there was one.
+    async fn take_implied(&self, modes: BTreeMap<TableId, LockMode>) -> Result<bool> {
+        let mut has_waited = false;
+        for (table, mode) in modes {
+            if self.is_locked(&self.node().state(), table, mode) {
+                self.take_lock((LockTarget::Table(table), mode), Scope::Transaction, true).await?;
+                has_waited = true;
+            }
+        }
+        Ok(has_waited)
+    }
+
+    /// The same before the commit of the context's transaction, so that its wait counts towards deadlocks.
+    pub(crate) async fn await_commit_locks(&self) -> Result<()> {
+        let Some(transaction) = self.transaction().filter(|_| self.request.session.is_some()) else { return Ok(()) };
+        let (written, displaced) = transaction.changed_tables();
+        let written = written.into_iter().map(|table| (table, LockMode::RowExclusive));
+        let displaced = displaced.into_iter().map(|table| (table, LockMode::AccessExclusive));
+        self.take_implied(written.chain(displaced).collect()).await.map(drop)
+    }
+}
