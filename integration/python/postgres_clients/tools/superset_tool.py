@@ -5,6 +5,7 @@ Superset runs in this process, without its web server, and keeps its own metadat
 
 import os
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
@@ -139,7 +140,10 @@ def sql_lab(database: Any) -> Observations:
         running = first.cursor()
         yield "stop", spec.cancel_query(second.cursor(), None, spec.get_cancel_query_id(running, None))
         try:
-            running.execute("SELECT pg_sleep(60)")
+            # The connection ends a moment later.
+            for _ in range(600):
+                running.execute("SELECT 1")
+                time.sleep(0.1)
         except psycopg2.OperationalError:
             first.invalidate()
             yield "stopped", True

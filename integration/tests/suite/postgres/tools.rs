@@ -1,4 +1,12 @@
 //! Migration tools, ORMs and pipelines, run unchanged beside PostgreSQL. `python/postgres_clients/tools/` has the scenarios.
+use ancho_integration::run;
+
+use super::transactions::compare;
+
+#[test]
+fn their_queries_give_the_answers_of_postgresql() {
+    run(compare(include_str!("tools.sql")));
+}
 
 mod full {
     use ancho_integration::run;

@@ -23,7 +23,8 @@ pub mod files;
 pub mod functions;
 mod grants;
 pub mod guard;
-pub(crate) mod keys;
+#[doc(hidden)]
+pub mod keys;
 mod live;
 pub mod loads;
 pub mod names;

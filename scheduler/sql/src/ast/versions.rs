@@ -33,7 +33,7 @@ const V3_FUNCTIONS: &[&str] = &[
 const V4_PREFIXES: [&str; 3] = ["bitwise_", "jsonb_path_", "try_to_"];
 #[rustfmt::skip]
 const V4_FUNCTIONS: &[&str] = &[
-    "acldefault", "aclexplode", "pg_options_to_table",
+    "acldefault", "aclexplode", "oidvectortypes", "pg_options_to_table",
     "approx_count_distinct", "approx_percentile", "base64", "bitand", "bitnot", "bitor", "bitxor", "date_from_parts",
     "date_parse", "epoch_ms", "epoch_ns", "epoch_us", "first", "from_base64", "from_hex", "from_utf8", "hex", "iff",
     "acosd", "asind", "atan2d", "atand", "cosd", "cotd", "sind", "tand", "div", "min_scale", "scale", "trim_scale",

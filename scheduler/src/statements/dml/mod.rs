@@ -12,6 +12,7 @@ mod mistakes;
 mod narrow;
 mod returning;
 pub(crate) mod run;
+mod same_row;
 mod splices;
 mod target;
 pub(crate) mod template;
@@ -157,10 +158,14 @@ impl Change {
             Planned::Clear if table.writes().go_by_row() => every_row_deleted(table)?,
             planned => planned,
         };
-        Ok(match (planned, &self.with) {
-            (Planned::Changes(form, query), Some(with)) => Planned::Changes(form, with_tables(with.clone(), query)?),
-            (planned, _) => planned,
-        })
+        let Planned::Changes(form, mut query) = planned else { return Ok(planned) };
+        if let Some(with) = &self.with {
+            query = with_tables(with.clone(), query)?;
+        }
+        if matches!(self.form, Form::Delete(_) | Form::Update(_)) {
+            same_row::compare_keys(&mut query, table)?;
+        }
+        Ok(Planned::Changes(form, query))
     }
 
     /// The query of its `RETURNING` clause, if it has one.

@@ -81,6 +81,7 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         "ancho_regproc_names" => array(1..=1, Text, |c, a| names(c, Class::Function, &a[0])),
         "pg_typeof" => scalar(1..=1, RegType, |_, a| Ok(a[0].clone())),
         "format_type" => scalar(2..=2, Text, format_type),
+        "oidvectortypes" => scalar(1..=1, Text, type_names),
         // Expressions are stored as SQL.
         "pg_get_expr" => scalar(2..=3, Text, |_, a| Ok(a[0].clone())),
         "pg_get_constraintdef" => scalar(1..=2, Text, constraint_definition),
@@ -175,6 +176,11 @@ fn format_type(_: &Catalog, arguments: &[Value]) -> Result<Value> {
         Some(0) => "-".into(),
         oid => oid.and_then(PgType::from_oid).map_or_else(|| "???".into(), |pg_type| pg_type.sql_name(modifier).into()),
     })
+}
+
+fn type_names(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
+    let names = arguments[0].map_items(|oid| format_type(catalog, &[oid.clone(), Value::Null]))?;
+    Ok(Vec::from_iter(names.items().iter().filter_map(Value::text)).join(", ").into())
 }
 
 fn constraint_definition(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
