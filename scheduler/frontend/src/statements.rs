@@ -5,7 +5,7 @@ use ancho_core::{
     error::{Error, ErrorKind, Result},
     notice::Notices,
     source::remote::cdc::Push,
-    sql_text::Text,
+    sql_text::{Text, Verb},
 };
 use arrow::{
     array::{Int64Array, RecordBatch, RecordBatchOptions, new_null_array},
@@ -22,6 +22,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{
     binding::{announced_parameters, fit_in_zone, parameters_in_zone, parameters_without_zone},
     caller::{Caller, RequestId},
+    do_block::DoBlock,
     edge::{announced_schema, edge_stream, keeping_origins},
     handle::StatementHandle,
     named,
@@ -60,7 +61,7 @@ pub struct Statements {
     slice_bytes: usize,
     context: RequestContext,
     /// Stops a write before its commit.
-    cancel: Option<CancellationToken>,
+    pub(crate) cancel: Option<CancellationToken>,
     /// Then `?` is an operator, not a placeholder, and prepared statements have the origins of their columns.
     is_for_postgres: bool,
 }
@@ -148,6 +149,12 @@ impl Statements {
                 (StatementHandle::plain(sql.as_str().to_owned(), StatementKind::Update), Arc::new(Schema::empty()));
             let schema = self.script_schema(&script).await.unwrap_or_else(|| Arc::clone(&none));
             return Ok(Prepared { handle, schema, parameters: none });
+        }
+        if sql.verb() == Verb::Do {
+            self.checked(&sql, DoBlock::parse(&sql))?;
+            let plain = StatementHandle::plain(sql.as_str().to_owned(), StatementKind::Update);
+            let (handle, none) = (StatementHandle { transaction, ..plain }, Arc::new(Schema::empty()));
+            return Ok(Prepared { handle, schema: Arc::clone(&none), parameters: none });
         }
         let prepared = self.plan(&sql, transaction.as_deref(), None).await;
         let prepared = prepared.map_err(|error| if is_expanded { error.at_position(None) } else { error })?;
@@ -353,6 +360,10 @@ impl Statements {
         if let Some(script) = self.checked(&sql, script_of(&handle))? {
             return Ok(self.apply_script(&script, request, None).await?.0);
         }
+        if sql.verb() == Verb::Do {
+            let block = self.checked(&sql, DoBlock::parse(&sql))?;
+            return self.run_block(block, handle.transaction, request).await.map(|()| 0);
+        }
         let request = request.asking(&handle.sql, handle.parameters.as_ref())?;
         let (caller, _here) = self.caller(request);
         let (this, update) = (self.clone(), Operation::Update(caller.returning(returned)));
@@ -448,6 +459,27 @@ impl Statements {
             };
             self.end_script(script, open, request).await?;
             Ok(outcome)
+        })
+    }
+
+    /// Runs a `DO` block in the client's transaction, or else in one of its own.
+    // Boxed: its statements are updates themselves.
+    fn run_block(&self, block: DoBlock, transaction: Option<String>, request: RequestId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if let Some(transaction) = transaction {
+                let outcome = block.run(self, &transaction).await;
+                // The service does not know of every error, and only the PostgreSQL port keeps the client from committing.
+                if outcome.is_err() && !self.is_for_postgres {
+                    let _ = self.roll_back(transaction).await;
+                }
+                return outcome;
+            }
+            let transaction = self.service.begin(&self.context).await?;
+            let open = OpenScript { statements: self.clone(), transaction: transaction.clone() };
+            match block.run(self, &transaction).await {
+                Ok(()) => self.commit(transaction, request).await,
+                Err(error) => Err(self.abort_script(open, error).await),
+            }
         })
     }
 

@@ -105,10 +105,10 @@ fn strongest_mode(verb: Verb, is_query: bool) -> Option<LockMode> {
 /// The table that a statement uses with a privilege, and the mode that this implies.
 fn implied(need: &Need, verb: Verb, strongest: LockMode) -> Option<(&TableName, LockMode)> {
     match need {
-        Need::Table(Privilege::Select, name) => Some((name, LockMode::AccessShare)),
+        Need::Table(Privilege::Select, name) | Need::Read(name) => Some((name, LockMode::AccessShare)),
         // An index.
         Need::Table(Privilege::Alter, name) if verb == Verb::Create => Some((name, LockMode::Share)),
-        Need::Table(_, name) => Some((name, strongest)),
+        Need::Table(_, name) | Need::Write(_, name, _) => Some((name, strongest)),
         _ => None,
     }
 }
