@@ -150,7 +150,7 @@ const UPDATES: &[(&str, &str, &str)] = &[
     ("DROP TABLE nope", "42P01", "table nope does not exist"),
     ("ALTER TABLE nope RENAME TO n", "42P01", "table nope does not exist"),
     ("ALTER TABLE m RENAME TO k", "42P07", "table k"),
-    ("ALTER MATERIALIZED VIEW v OWNER TO x", "0A000", "RENAME TO"),
+    ("ALTER MATERIALIZED VIEW v SET TABLESPACE x y", "0A000", "RENAME TO"),
     ("SET nope = 1", "42000", "nope"),
 ];
 

@@ -10,7 +10,7 @@ use ancho_scheduler::authentication::{JwksSource, JwtOptions};
 use anyhow::{Context, Result};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use rustls::{SignatureScheme, crypto::ring::sign::any_eddsa_type, pki_types::PrivatePkcs8KeyDer, sign::SigningKey};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// What precedes the seed of an Ed25519 key in PKCS #8.
 const PKCS8_PREFIX: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
@@ -36,8 +36,17 @@ impl Provider {
 
     /// A JWT that expires so many seconds from now.
     pub(super) fn sign(&self, role: &str, seconds: i64) -> Result<String> {
+        self.signed(role, &json!(role), seconds)
+    }
+
+    /// A JWT whose claim names several roles.
+    pub(super) fn sign_for(&self, subject: &str, roles: &[&str]) -> Result<String> {
+        self.signed(subject, &json!(roles), 3600)
+    }
+
+    fn signed(&self, subject: &str, role: &Value, seconds: i64) -> Result<String> {
         let expiry = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs().saturating_add_signed(seconds);
-        let claims = json!({ "iss": "idp", "aud": "ancho", "sub": role, "role": role, "exp": expiry });
+        let claims = json!({ "iss": "idp", "aud": "ancho", "sub": subject, "role": role, "exp": expiry });
         let signed = [json!({ "alg": "EdDSA" }), claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let signer = self.0.choose_scheme(&[SignatureScheme::ED25519]).context("no signer")?;
         Ok(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signer.sign(signed.as_bytes())?)))

@@ -7,6 +7,7 @@ mod lifecycle;
 mod matrix;
 mod openapi;
 mod postgres;
+mod roles;
 mod server;
 mod stored_results;
 mod tls;

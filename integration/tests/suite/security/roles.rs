@@ -1,0 +1,236 @@
+//! Roles as groups, owners and column grants.
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use ancho_common::error::ErrorKind;
+use ancho_integration::{
+    client::{Client, first_column},
+    cluster::in_process::ClusterBuilder,
+    postgres::Postgres,
+    run, turns,
+};
+use anyhow::{Result, ensure};
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use bytes::Bytes;
+use futures::SinkExt;
+
+use super::server::{ADMIN_PASSWORD, Server};
+use crate::postgres::harness::{connect, rows, sqlstate};
+
+/// That of all users in the scripts.
+const PASSWORD: &str = "a%20long%20password";
+
+async fn start() -> Result<Server> {
+    Server::start(1, 1, Duration::from_secs(600)).await
+}
+
+/// Runs the lines of a script on Ancho and on PostgreSQL: as admin, or after `name> ` in that user's connection.
+async fn compare(script: &str) -> Result<()> {
+    let _turn = turns::shared().await?;
+    let (server, postgres) = tokio::try_join!(start(), Postgres::start())?;
+    postgres.execute("CREATE ROLE admin LOGIN SUPERUSER").await?;
+    let (mut connections, mut differences) = (BTreeMap::new(), Vec::new());
+    for line in script.lines() {
+        let (user, sql) = line.split_once("> ").filter(|(user, _)| !user.contains(' ')).unwrap_or(("admin", line));
+        if !connections.contains_key(user) {
+            let ours = server.postgres_url(user, if user == "admin" { ADMIN_PASSWORD } else { PASSWORD });
+            let theirs = format!("postgresql://{user}@127.0.0.1:{}/postgres", postgres.port());
+            connections.insert(user, (connect(&ours).await?, connect(&theirs).await?));
+        }
+        let (ours, theirs) = &connections[user];
+        let (found, wanted) = (rows(ours, sql).await, rows(theirs, sql).await);
+        if found.as_ref().map_err(|error| error.code()) != wanted.as_ref().map_err(|error| error.code()) {
+            differences.push(format!("{line}\n  {found:?}\n  PostgreSQL: {wanted:?}"));
+        }
+    }
+    ensure!(differences.is_empty(), "{}", differences.join("\n"));
+    drop(connections);
+    server.stop().await;
+    Ok(())
+}
+
+#[test]
+fn groups_give_the_answers_of_postgresql() {
+    run(compare(include_str!("roles/groups.sql")));
+}
+
+#[test]
+fn owners_give_the_answers_of_postgresql() {
+    run(compare(include_str!("roles/owners.sql")));
+}
+
+#[test]
+fn column_grants_give_the_answers_of_postgresql() {
+    run(compare(include_str!("roles/columns.sql")));
+}
+
+async fn all(client: &Client, statements: &[&str]) -> Result<()> {
+    for sql in statements {
+        client.update(sql).await?;
+    }
+    Ok(())
+}
+
+async fn column(client: &Client, sql: &str) -> Result<Vec<String>> {
+    first_column(&client.query(sql).await?)
+}
+
+async fn denied(client: &Client, sql: &str) -> Result<()> {
+    let outcome = client.query(sql).await.map(drop);
+    ensure!(outcome.as_ref().is_err_and(|failure| failure.kind() == ErrorKind::PermissionDenied), "{sql}: {outcome:?}");
+    Ok(())
+}
+
+#[test]
+fn a_jwt_has_the_roles_that_its_claim_names() {
+    run(async {
+        const LOOK_UP: &str = "SELECT v FROM t WHERE k = 1";
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let admin = server.admin()?;
+        let setup = [
+            "CREATE TABLE t (k BIGINT PRIMARY KEY, v TEXT)",
+            "INSERT INTO t VALUES (1, 'one')",
+            "CREATE ROLE staff",
+            "CREATE ROLE analysts IN ROLE staff",
+            "CREATE USER boss ROLE write",
+            "GRANT SELECT ON t TO staff",
+            "GRANT CREATE ON SCHEMA public TO analysts",
+        ];
+        all(&admin, &setup).await?;
+        let as_eve = |roles: &[&str]| -> Result<Client> {
+            Ok(server.client()?.with_token(&server.provider.sign_for("eve", roles)?))
+        };
+        let (member, stranger) = (as_eve(&["unknown", "analysts"])?, as_eve(&["boss"])?);
+        // Twice, so that the second run finds warm caches.
+        for _ in 0..2 {
+            for sql in [LOOK_UP, "SELECT max(v) FROM t"] {
+                ensure!(column(&member, sql).await? == ["one"]);
+                denied(&stranger, sql).await?;
+            }
+        }
+        denied(&stranger, "SET ROLE boss").await?;
+        ensure!(column(&member, "SELECT pg_has_role('staff', 'USAGE')").await? == ["true"]);
+        ensure!(column(&stranger, "SELECT pg_has_role('staff', 'USAGE')").await? == ["false"]);
+
+        member.update("CREATE VIEW mine AS SELECT v FROM t").await?;
+        ensure!(
+            column(&admin, "SELECT viewowner FROM pg_catalog.pg_views WHERE viewname = 'mine'").await? == ["analysts"]
+        );
+        member.update("SET ROLE staff").await?;
+        ensure!(column(&member, "SELECT current_user || ' ' || session_user").await? == ["staff jwt:eve"]);
+        denied(&member, "SELECT * FROM mine").await?;
+        admin.update("REVOKE staff FROM analysts").await?;
+        denied(&member, LOOK_UP).await?;
+        member.update("RESET ROLE").await?;
+        denied(&member, "SELECT * FROM mine").await?;
+
+        admin.update("GRANT staff TO \"jwt:eve\"").await?;
+        ensure!(column(&stranger, LOOK_UP).await? == ["one"]);
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
+fn hidden_columns_are_not_listed_or_loaded() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let admin = server.admin()?;
+        let setup = [
+            "CREATE TABLE p (id BIGINT, salary BIGINT)",
+            "COMMENT ON COLUMN p.salary IS 'in euros'",
+            "CREATE USER ann PASSWORD 'a long password'",
+            "GRANT SELECT (id), INSERT (id) ON p TO ann",
+        ];
+        all(&admin, &setup).await?;
+        let ann = server.client()?.with_token(&column(&admin, "CREATE API KEY of_ann FOR ann").await?[0]);
+        for sql in ["DESCRIBE p", "SELECT column_name FROM information_schema.columns WHERE table_name = 'p'"] {
+            ensure!(column(&ann, sql).await? == ["id"], "{sql}");
+        }
+        ensure!(column(&ann, "SELECT comment FROM system.comments").await?.is_empty());
+        let grants = "SELECT privilege_type FROM system.grants WHERE object_type = 'column' ORDER BY 1";
+        ensure!(column(&ann, grants).await? == ["INSERT (id)", "SELECT (id)"]);
+        for sql in ["SUMMARIZE p", "SHOW CREATE TABLE p", "SELECT salary FROM p FOR VERSION AS OF 0"] {
+            denied(&ann, sql).await?;
+        }
+
+        let batch = |name: &str| RecordBatch::try_from_iter([(name, Arc::new(Int64Array::from(vec![1])) as ArrayRef)]);
+        ann.append("p", batch("id")?).await?;
+        let refused = ann.append("p", batch("SALARY")?).await;
+        ensure!(refused.is_err_and(|failure| failure.kind() == ErrorKind::PermissionDenied));
+        let port = connect(&server.postgres_url("ann", PASSWORD)).await?;
+        for (sql, state) in [("COPY p (id) FROM STDIN", None), ("COPY p (salary) FROM STDIN", Some("42501"))] {
+            let copied = async {
+                let mut sink = Box::pin(port.copy_in::<_, Bytes>(sql).await?);
+                sink.send(Bytes::from_static(b"2\n")).await?;
+                sink.as_mut().finish().await
+            };
+            let error = copied.await.err();
+            ensure!(
+                error.as_ref().map(|error| error.code().map_or("", |code| code.code())) == state,
+                "{sql}: {error:?}"
+            );
+        }
+        ensure!(rows(&port, "SELECT id FROM p ORDER BY id").await? == ["1", "2"]);
+        drop(port);
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
+fn the_role_write_gives_no_lasting_rights() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let admin = server.admin()?;
+        all(&admin, &["CREATE ROLE writers IN ROLE write", "CREATE USER wes IN ROLE writers"]).await?;
+        let wes = server.client()?.with_token(&column(&admin, "CREATE API KEY of_wes FOR wes").await?[0]);
+        all(&wes, &["CREATE TABLE t AS SELECT 1 AS k", "ALTER TABLE t OWNER TO wes"]).await?;
+        ensure!(column(&admin, "SELECT tableowner FROM pg_catalog.pg_tables WHERE tablename = 't'").await? == ["wes"]);
+        denied(&wes, "GRANT SELECT ON t TO PUBLIC").await?;
+        admin.update("REVOKE writers FROM wes").await?;
+        denied(&wes, "SELECT * FROM t").await?;
+        ensure!(column(&wes, "SELECT current_user").await? == ["wes"]);
+        admin.update("ALTER USER wes NOLOGIN").await?;
+        ensure!(wes.query("SELECT 1").await.is_err_and(|failure| failure.kind() == ErrorKind::Unauthenticated));
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
+fn without_authentication_owners_are_created_and_roles_restrict() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut cluster = ClusterBuilder::default().start().await?;
+        let client = connect(&cluster.postgres_url()).await?;
+        let dump = "BEGIN; CREATE TABLE t (k INT, v INT); ALTER TABLE public.t OWNER TO postgres; \
+                    ALTER SCHEMA public OWNER TO postgres; COMMIT";
+        rows(&client, dump).await?;
+        rows(&client, "CREATE ROLE guest; GRANT INSERT (k) ON t TO guest").await?;
+        drop(client);
+        cluster.restart_schedulers(2).await?;
+        let client = connect(&cluster.postgres_url()).await?;
+        ensure!(rows(&client, "SELECT tableowner FROM pg_tables WHERE tablename = 't'").await? == ["postgres"]);
+        for (sql, state) in [
+            ("INSERT INTO t (v) VALUES (1)", "00000"),
+            ("SELECT * FROM t", "00000"),
+            ("SET ROLE guest", "00000"),
+            ("SELECT * FROM t", "42501"),
+            ("INSERT INTO t (k) VALUES (1)", "00000"),
+            ("INSERT INTO t (v) VALUES (1)", "42501"),
+            ("CREATE USER other", "42501"),
+            ("ALTER TABLE t OWNER TO guest", "42501"),
+            ("RESET ROLE", "00000"),
+            ("ALTER TABLE t OWNER TO CURRENT_USER", "00000"),
+        ] {
+            let found = sqlstate(&client, sql).await;
+            ensure!(found == state, "{sql}: {found}, not {state}");
+        }
+        ensure!(rows(&client, "SELECT tableowner FROM pg_tables WHERE tablename = 't'").await? == ["anonymous"]);
+        drop(client);
+        cluster.stop().await
+    });
+}
