@@ -170,7 +170,7 @@ impl ClusterState {
     }
 
     #[must_use]
-    pub fn owned_by(&self, roles: &BTreeSet<String>) -> Vec<Owned> {
+    pub fn objects_of(&self, roles: &BTreeSet<String>) -> Vec<Owned> {
         self.all_owners().into_iter().filter(|(_, owner)| roles.contains(*owner)).map(|(object, _)| object).collect()
     }
 
@@ -261,7 +261,7 @@ impl ClusterState {
         self.check_roles(roles)?;
         let (mut relations, mut functions, mut schemas) = (Vec::new(), BTreeSet::new(), Vec::new());
         let mut others = Vec::new();
-        for object in self.owned_by(roles) {
+        for object in self.objects_of(roles) {
             match object {
                 Owned::Table(name) => relations.push(name),
                 Owned::Function(signature) => drop(functions.insert(signature)),
@@ -281,7 +281,7 @@ impl ClusterState {
             self.drop_table(name, true)?;
         }
         self.change_functions(FunctionChange::Drop { functions, if_exists: true, cascade })?;
-        for object in self.owned_by(roles) {
+        for object in self.objects_of(roles) {
             self.drop_sequence_or_type(&object)?;
         }
         for object in &others {

@@ -270,7 +270,7 @@ impl ClusterState {
             }
             AccessChange::ReassignOwned { roles, to } => {
                 self.check_roles(roles.iter().chain([&to]))?;
-                self.owned_by(&roles).iter().try_for_each(|object| self.set_owner(object, &to))
+                self.objects_of(&roles).iter().try_for_each(|object| self.set_owner(object, &to))
             }
             AccessChange::DropOwned { roles, cascade, revokes } => self.drop_owned(&roles, cascade, revokes),
         }
@@ -287,7 +287,7 @@ impl ClusterState {
 
     /// Why a role cannot be dropped.
     fn first_dependent(&self, role: &str) -> Option<String> {
-        if let Some(object) = self.owned_by(&BTreeSet::from([role.to_owned()])).first() {
+        if let Some(object) = self.objects_of(&BTreeSet::from([role.to_owned()])).first() {
             return Some(format!("owns {object}"));
         }
         let granted = self.grants.of(role).and_then(|grants| grants.first()).map(|(object, _)| object.to_string());

@@ -165,13 +165,13 @@ impl OwnerStatement {
             Self::Reassign { roles, to } => {
                 let (roles, to) = (resolved(roles, request), to.resolve(request));
                 roles.iter().chain([&to]).try_for_each(|role| require_privileges_of(state, &access, role))?;
-                state.owned_by(&roles).iter().try_for_each(|object| check_transfer(state, &access, object, &to))?;
+                state.objects_of(&roles).iter().try_for_each(|object| check_transfer(state, &access, object, &to))?;
                 changes.push(AccessChange::ReassignOwned { roles, to });
             }
             Self::Drop { roles, cascade } => {
                 let roles = resolved(roles, request);
                 roles.iter().try_for_each(|role| require_privileges_of(state, &access, role))?;
-                for object in state.owned_by(&roles) {
+                for object in state.objects_of(&roles) {
                     if let Owned::Table(name) = object {
                         Need::Table(Privilege::Drop, name).check(&access, state, engine.dialect())?;
                     }
