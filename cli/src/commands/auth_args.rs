@@ -37,7 +37,7 @@ pub struct AuthArgs {
     /// The audience (aud) that a JWT must include; required with a JWKS
     #[arg(long, value_name = "TEXT", env = "ANCHO_JWT_AUDIENCE")]
     jwt_audience: Option<String>,
-    /// The claim of a JWT that holds read, write or admin, or a list with them; dots lead into nested objects
+    /// The claim of a JWT that names a role, such as read, or a list of roles; dots lead into nested objects
     #[arg(long, value_name = "NAME", default_value = "role", env = "ANCHO_JWT_ROLE_CLAIM")]
     jwt_role_claim: String,
 }
