@@ -6,7 +6,7 @@ use std::{
 };
 
 use ancho_common::{error::Error, ids::TableId};
-use ancho_control::state::ClusterState;
+use ancho_control::state::{ClusterState, definitions::Step};
 use ancho_frontend::session::Session;
 use ancho_planner::reads::ReadSet;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -68,11 +68,12 @@ impl Transaction {
         self.inner.lock().locks.renewal = if is_reading { Renewal::AtNextStatement } else { Renewal::AtNextRead };
     }
 
-    /// The tables that its commit writes, and those that it drops, renames or replaces.
+    /// The tables that its commit writes, and those that it alters, drops, renames or replaces.
     pub(crate) fn changed_tables(&self) -> (BTreeSet<TableId>, BTreeSet<TableId>) {
         let inner = self.inner.lock();
         let written = inner.own.iter().map(|write| write.target.table_id).collect();
-        (written, inner.definitions.displaced.tables.keys().copied().collect())
+        let altered = inner.definitions.steps.iter().filter_map(Step::altered);
+        (written, inner.definitions.displaced.tables.keys().copied().chain(altered).collect())
     }
 }
 
