@@ -76,13 +76,11 @@ fn columns_change_and_old_rows_are_read_in_new_terms() {
 
 async fn refusals(client: &Client) -> anyhow::Result<()> {
     for (sql, kind, reason) in [
-        ("ALTER TABLE t ALTER COLUMN amount TYPE INT", ErrorKind::Invalid, "column amount"),
-        ("ALTER TABLE t RENAME COLUMN k TO key", ErrorKind::Invalid, "partitioned by column k"),
-        ("ALTER TABLE t ALTER COLUMN k TYPE DECIMAL(38, 0)", ErrorKind::Invalid, "column k"),
+        ("ALTER TABLE t ALTER COLUMN amount TYPE DATE", ErrorKind::Invalid, "column amount"),
         ("ALTER TABLE t DROP COLUMN k", ErrorKind::Invalid, "partitioned by column k"),
         ("ALTER TABLE t DROP COLUMN nothing", ErrorKind::NotFound, "column nothing"),
         ("ALTER TABLE t ADD COLUMN amount INT", ErrorKind::AlreadyExists, "column amount"),
-        ("ALTER TABLE t ADD COLUMN n INT NOT NULL", ErrorKind::Unsupported, "column n"),
+        ("ALTER TABLE t ADD COLUMN n INT NOT NULL", ErrorKind::Invalid, "n IS NOT NULL"),
         ("ALTER TABLE t ADD COLUMN n INT DEFAULT 'five'", ErrorKind::Invalid, "column n"),
         ("ALTER TABLE t ADD COLUMN n INTERVAL[]", ErrorKind::Invalid, "column n"),
         ("ALTER TABLE t RENAME COLUMN amount TO d", ErrorKind::AlreadyExists, "column d"),

@@ -89,7 +89,7 @@ fn json_and_uuid_columns_are_checked_on_every_write_path() {
                 (&format!("UPDATE t SET doc = json_array(doc) WHERE id = '{}'", spelled("bb")), Ok("")),
                 (&format!("SELECT doc FROM t WHERE id = '{}'", spelled("bb")), Ok("[[2]]")),
                 ("ALTER TABLE t ADD COLUMN parent UUID", Ok("")),
-                ("ALTER TABLE t ALTER COLUMN parent TYPE JSON", Err("not supported")),
+                ("ALTER TABLE t ALTER COLUMN parent TYPE JSON", Err("USING")),
                 (&format!("UPDATE t SET parent = '{}'", spelled("aa")), Ok("")),
                 ("SELECT count(*) FROM t a JOIN t b ON a.parent = b.id", Ok("3")),
                 ("CREATE TABLE c AS SELECT id, doc->0 AS head, CAST(parent AS VARCHAR) AS parent FROM t", Ok("")),

@@ -29,7 +29,7 @@ const COLUMNS: &str =
     "SELECT column_name FROM information_schema.columns WHERE table_name = 't' ORDER BY ordinal_position";
 
 /// Runs statements, each with its rows, or its SQLSTATE after `!`.
-async fn check(steps: &[(&Client, &str, &str)]) -> Result<()> {
+pub(super) async fn check(steps: &[(&Client, &str, &str)]) -> Result<()> {
     for (client, sql, expected) in steps {
         let outcome = rows(client, sql).await;
         let found = match &outcome {
@@ -41,7 +41,7 @@ async fn check(steps: &[(&Client, &str, &str)]) -> Result<()> {
     Ok(())
 }
 
-fn data_files(directory: &Path) -> BTreeSet<PathBuf> {
+pub(super) fn data_files(directory: &Path) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::new();
     for path in fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {
         if path.extension().is_some_and(|end| end == "vortex") {

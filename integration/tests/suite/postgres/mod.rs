@@ -1,4 +1,5 @@
 //! The PostgreSQL protocol, its catalog and its dialect.
+mod alter_table;
 mod alterations;
 mod casts;
 mod catalog;

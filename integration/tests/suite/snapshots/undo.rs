@@ -298,7 +298,7 @@ fn no_dropped_table_stands_in_for_lost_history() {
         script(&client, "ALTER TABLE b RENAME TO t; DROP TABLE t").await?;
         script(&client, "ALTER TABLE a ADD PRIMARY KEY (v); ALTER TABLE a RENAME TO t").await?;
         assert_eq!(text(&client, &sql).await?, "1");
-        client.update("PURGE DROPPED TABLE a").await?;
+        client.update("PURGE HISTORY OF t").await?;
         let failure = client.query(&sql).await.err().context("another table was read")?;
         ensure!(failure.kind() == NotFound, "{failure}");
         cluster.stop().await
@@ -323,11 +323,6 @@ fn a_purge_reaches_the_table_from_before_the_key() {
             refused(&client, &format!("RESTORE TABLE {t} TO TIMESTAMP '{at}' AS back"), NotFound).await?;
             refused(&client, &format!("UNDROP TABLE {t} AS back"), NotFound).await?;
         }
-
-        let brought_back = "CREATE TABLE k AS SELECT 1 AS v; ALTER TABLE k ADD PRIMARY KEY (v); UNDROP TABLE k AS own;
-            INSERT INTO own VALUES (2); PURGE HISTORY OF k; DROP TABLE own; DROP TABLE k PURGE; UNDROP TABLE own";
-        script(&client, brought_back).await?;
-        assert_eq!(text(&client, "SELECT sum(v) FROM own").await?, "3");
         cluster.stop().await
     });
 }

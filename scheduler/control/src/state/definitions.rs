@@ -13,10 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AnyCommand, ClusterState, Command, CommentTarget, ForeignKey, NewTable, ObjectChange, Outcome, Table, TableName,
-    TransactionPart, ViewRead, WriteRequest, WrittenRecord,
-    apply::Applied,
-    drafts::Extension,
-    undo::{Rebuilt, Stamp},
+    TransactionPart, ViewRead, WriteRequest, WrittenRecord, apply::Applied, drafts::Extension,
 };
 
 /// How the schemas of uncommitted tables begin: of permanent and of temporary ones.
@@ -28,7 +25,7 @@ const PENDING: [&str; 2] = ["__ancho_pending_", "pg_temp_pending_"];
 pub enum Step {
     /// Gives a pending table its name.
     Create { table: TableId, name: TableName, or_replace: bool, owner: Option<String> },
-    /// Puts a pending copy in the place of a table, with its comments, sequences and foreign keys. The copy has the
+    /// At cluster version 3: puts a pending copy in the place of a table, with its comments, sequences and foreign keys. The copy has the
     /// options of `params_version`.
     Rebuild { table: TableId, former: TableId, params_version: u64 },
     /// As `Rebuild`, and the table keeps its ID.
@@ -213,8 +210,6 @@ impl ClusterState {
                 if replaced.params_version != params_version {
                     return Err(Error::conflict(format!("the options of table {name} were changed")));
                 }
-                let at = Stamp { version: replaced.version, at_ms: now_ms };
-                self.record_rebuild(table, Rebuilt { table: former, at });
                 let comments = self.objects.comments.get(&former).cloned();
                 self.objects_mut().comments.extend(comments.map(|comments| (table, comments)));
                 self.move_foreign_keys(former, table);

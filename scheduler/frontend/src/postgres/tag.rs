@@ -34,6 +34,9 @@ impl Tag {
                 }
             }
             Verb::Lock => Self::Plain("LOCK TABLE".to_owned()),
+            Verb::Set if outer_words(sql).nth(1).as_deref() == Some("CONSTRAINTS") => {
+                Self::Plain("SET CONSTRAINTS".to_owned())
+            }
             Verb::Truncate => Self::Plain("TRUNCATE TABLE".to_owned()),
             Verb::CreateUser | Verb::AlterUser | Verb::DropUser => Self::Plain(verb.keywords().replace("USER", "ROLE")),
             Verb::CreateGroup | Verb::AlterGroup | Verb::DropGroup => {

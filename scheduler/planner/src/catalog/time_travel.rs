@@ -187,17 +187,10 @@ fn find(session: &dyn Session, name: &TableName, moment: &Moment) -> Result<Past
         // Each table counts its own versions, so a version names no other.
         Moment::Point(point) => at_point(session, &topology, live.ok_or_else(|| missing(name))?, *point)?,
     };
-    if !live.is_some_and(|live| is_past_of(state, live, &past)) {
+    if !live.zip(past.table.as_ref()).is_some_and(|(live, read)| live.id == read.id) {
         Guard::check_predecessor(session, name)?;
     }
     Ok(past)
-}
-
-/// Whether former rows are a table's own. Those of its original are, up to the copy: it may have been brought back since.
-fn is_past_of(state: &ClusterState, table: &Table, past: &Past) -> bool {
-    let Some(read) = past.table.as_deref() else { return false };
-    let original = state.rebuilt_from(table.id).filter(|_| past.snapshot.is_none());
-    read.id == table.id || original.is_some_and(|from| from.table == read.id && past.version <= from.at.version)
 }
 
 fn missing(name: &TableName) -> Error {
@@ -214,10 +207,7 @@ fn at_time(session: &dyn Session, topology: &Topology, name: &TableName, at_ms: 
     if let Some(id) = state.named_at(name, at_ms) {
         return read(id);
     }
-    let todays = state.table(name).map(|live| {
-        let original = state.rebuilt_from(live.id).filter(|from| at_ms < from.at.at_ms);
-        original.map_or(live.id, |from| from.table)
-    });
+    let todays = state.table(name).map(|live| live.id);
     let found = todays.ok_or_else(|| missing(name)).and_then(read);
     // Today's table may have had the name if it existed, so no other stands in for its expired history. IDs only grow.
     let had_version =

@@ -38,8 +38,7 @@ pub(crate) async fn make_drops_final(
     before: &ClusterState,
     tables: &[Arc<Table>],
 ) -> Result<Vec<Arc<Table>>> {
-    let originals = tables.iter().flat_map(|table| before.dropped_originals(table.id));
-    let mut tables: Vec<Arc<Table>> = tables.iter().cloned().chain(originals).collect();
+    let mut tables = tables.to_vec();
     let former: Vec<Arc<Table>> = tables.iter().flat_map(|table| before.former_layouts(table.id)).collect();
     tables.extend(former);
     tables.sort_by_key(|table| table.id);

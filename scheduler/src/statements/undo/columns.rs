@@ -31,15 +31,10 @@ pub(super) fn changes_between<'a>(
     if read.id == table.id {
         return all_changes_since(table, past.version);
     }
-    let copied_at = match state.rebuilt_from(table.id) {
-        Some(from) => (from.table == read.id).then_some(from.at.version),
-        None => (!state.has_lineage(read.id) && looks_like_keyed_copy(table, read)).then_some(read.version),
-    };
-    let Some(copied_at) = copied_at else { return Ok(Vec::new()) };
-    // The original may have been brought back, and changed since.
-    let (mut changes, later) = (all_changes_since(read, past.version)?, changes_since(read, copied_at).len());
-    let Some(until_copied) = changes.len().checked_sub(later) else { return Ok(Vec::new()) };
-    changes.truncate(until_copied);
+    if state.has_lineage(read.id) || !looks_like_keyed_copy(table, read) {
+        return Ok(Vec::new());
+    }
+    let mut changes = all_changes_since(read, past.version)?;
     changes.extend(all_changes_since(table, 0)?);
     Ok(changes)
 }

@@ -152,7 +152,7 @@ impl UndoStatement {
                 // It does not go on in the background, where it would take the history of later writes too.
                 let left = "some of the history may be gone, and the rest is kept; run the statement again";
                 caller.await_store_leaving(left, purge.boxed()).await?;
-                let former = [state.former_layouts(table.id), state.dropped_originals(table.id)].concat();
+                let former = state.former_layouts(table.id);
                 if !former.is_empty() {
                     purge_dropped(engine, &state, &former, caller).boxed().await?;
                 }

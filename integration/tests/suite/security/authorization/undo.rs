@@ -48,16 +48,6 @@ async fn grants_reach_the_history_from_before_a_key(cluster: &Guarded) -> Result
     assert_eq!(column(&ann, &format!("SELECT v FROM k FOR TIMESTAMP AS OF '{at}'")).await?, ["first"]);
     ann.update(&format!("RESTORE TABLE k TO TIMESTAMP '{at}'")).await?;
     assert_eq!(column(&ann, "SELECT v FROM k").await?, ["first"]);
-
-    // The original gets a row of its own, under a name that then passes to the copy.
-    admin.update("UNDROP TABLE k AS own").await?;
-    admin.update("INSERT INTO own VALUES (2, 'hidden')").await?;
-    let at = column(admin, "SELECT CAST(now() AS VARCHAR)").await?.remove(0);
-    for sql in ["REVOKE ALL ON own FROM ann", "ALTER TABLE own RENAME TO away", "ALTER TABLE k RENAME TO own"] {
-        admin.update(sql).await?;
-    }
-    let later = format!("SELECT v FROM own FOR TIMESTAMP AS OF '{at}'");
-    expect(&ann, &["SELECT v FROM own"], &[later.as_str()]).await?;
     Ok(())
 }
 
@@ -93,17 +83,5 @@ async fn a_revocation_reaches_dropped_tables(cluster: &Guarded) -> Result<()> {
         admin.update(sql).await?;
     }
     assert!(column(admin, remembered).await?.is_empty());
-
-    for sql in [
-        "CREATE TABLE k AS SELECT 1 AS id",
-        "GRANT ALL ON k TO ann",
-        "ALTER TABLE k ADD PRIMARY KEY (id)",
-        "ALTER TABLE k RENAME TO k2",
-        "REVOKE ALL ON k2 FROM ann",
-    ] {
-        admin.update(sql).await?;
-    }
-    assert!(column(admin, remembered).await?.is_empty());
-    expect(&ann, &[], &["UNDROP TABLE k"]).await?;
     Ok(())
 }

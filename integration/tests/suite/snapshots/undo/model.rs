@@ -20,11 +20,9 @@ pub(super) struct Table {
     pub(super) dropped_at: Option<usize>,
     pub(super) columns: Vec<Column>,
     pub(super) dropped_columns: Vec<Column>,
-    pub(super) column_changes: usize,
     pub(super) rows: Rows,
     pub(super) grants: BTreeSet<&'static str>,
-    /// The table that `ADD PRIMARY KEY` has copied, and its `column_changes` then.
-    pub(super) original: Option<(usize, usize)>,
+    pub(super) has_key: bool,
 }
 
 /// A table is known by its position in `tables`.
@@ -88,10 +86,7 @@ impl Model {
     /// The table that a name means at an earlier moment.
     pub(super) fn meant(&self, name: &str, then: &Self) -> Option<usize> {
         let existed = |id: &usize| *id < then.tables.len();
-        let todays = self.named(name).and_then(|id| {
-            let original = self.tables[id].original.map(|(original, _)| original);
-            [id].into_iter().chain(original).find(existed)
-        });
+        let todays = self.named(name).filter(existed);
         let dropped = self.dropped_as(name).into_iter().find(|(at, _)| *at > then.clock).map(|(_, id)| id);
         then.named(name).or(todays).or(dropped.filter(existed))
     }
@@ -99,10 +94,9 @@ impl Model {
     /// The rows of table `target` after a restore from table `source` at an earlier moment; `None` if a column has no place.
     pub(super) fn restored(&self, target: usize, source: usize, then: &Self) -> Option<Rows> {
         let (table, former) = (&self.tables[target], &then.tables[source]);
-        let is_copy = table.original.is_some_and(|(id, changes)| id == source && former.column_changes <= changes);
         let mut origins = BTreeMap::new();
         for (from, column) in former.columns.iter().enumerate() {
-            let to = if target == source || is_copy {
+            let to = if target == source {
                 table.successor(&former.columns, column.id)?
             } else {
                 table.position(column.name)?

@@ -156,7 +156,6 @@ impl History {
                 format!("ALTER TABLE {name} DROP COLUMN {column}")
             }
         };
-        table.column_changes += usize::from(sql.starts_with("ALTER"));
         self.update(sql).await?;
         Ok(())
     }
@@ -190,9 +189,8 @@ impl History {
             (7, ..) => self.create(name).await,
             (8, Some(new), _) => self.create(new).await,
             (9, _, Some(_)) => self.drop_table(name).await,
-            (10, ..) if self.model.tables[id].original.is_none() => {
-                let former = self.retire(name).context("no such table")?;
-                self.model.tables.push(Table { original: Some((id, former.column_changes)), ..former });
+            (10, ..) if !self.model.tables[id].has_key => {
+                self.model.tables[id].has_key = true;
                 self.update(format!("ALTER TABLE {name} ADD PRIMARY KEY (k)")).await?;
                 Ok(())
             }

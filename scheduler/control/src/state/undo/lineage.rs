@@ -1,5 +1,5 @@
-//! What leads from a name and a time to a table, from cluster version 4 on: the names that each table had, the table that it
-//! is a copy of, and how long it was without rows.
+//! What leads from a name and a time to a table, from cluster version 4 on: the names that each table had, and
+//! how long it was without rows.
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_core::{ids::TableId, release::ClusterVersion};
@@ -18,8 +18,6 @@ pub(super) const MAX_GONE: usize = 1000;
 pub(super) struct Lineage {
     /// Oldest first.
     names: Vec<HeldName>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    rebuilt_from: Option<Rebuilt>,
     /// The name under which it replaced a table in a transaction, which may have renamed it too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replaced: Option<TableName>,
@@ -37,14 +35,6 @@ struct HeldName {
     name: TableName,
     from_ms: u64,
     until_ms: Option<u64>,
-}
-
-/// The table that `ADD PRIMARY KEY` has copied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rebuilt {
-    pub table: TableId,
-    /// Its version, and the time at which the copy took its place.
-    pub at: Stamp,
 }
 
 impl Lineage {
@@ -100,37 +90,17 @@ impl ClusterState {
         self.undo.lineages.contains_key(&id)
     }
 
-    /// The table that this one is a copy of.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn rebuilt_from(&self, id: TableId) -> Option<Rebuilt> {
-        self.undo.lineages.get(&id)?.rebuilt_from
-    }
-
-    /// The dropped tables that hold a table's history from before it was rebuilt. One that was brought back in between
-    /// has become a table of its own.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn dropped_originals(&self, id: TableId) -> Vec<Arc<Table>> {
-        let rebuilds = std::iter::successors(self.rebuilt_from(id), |from| self.rebuilt_from(from.table));
-        let originals = rebuilds.filter_map(|from| {
-            self.undo.dropped.get(&from.table).filter(|dropped| dropped.dropped_ms() <= from.at.at_ms)
-        });
-        originals.map(|dropped| Arc::clone(&dropped.table)).collect()
-    }
-
     /// The names that a table has had. One that lasted only within a transaction is known if it was dropped under it.
     fn held_names(&self, id: TableId) -> Vec<&TableName> {
         let held = self.undo.lineages.get(&id).into_iter().flat_map(|lineage| &lineage.names);
         held.map(|held| &held.name).chain(self.undo.dropped.get(&id).map(|dropped| &dropped.table.name)).collect()
     }
 
-    /// These names, and all that a chain of renames and rebuilds links to them.
+    /// These names, and all that a chain of renames and replacements links to them.
     pub(super) fn linked_names(&self, mut names: BTreeSet<TableName>) -> BTreeSet<TableName> {
         let mut unlinked: Vec<Vec<&TableName>> = Vec::new();
         for (id, lineage) in self.undo.lineages.iter() {
             let mut group = self.held_names(*id);
-            group.extend(lineage.rebuilt_from.map(|from| self.held_names(from.table)).unwrap_or_default());
             group.extend(lineage.replaced.as_ref());
             unlinked.push(group);
         }
@@ -221,13 +191,6 @@ impl ClusterState {
         gone.sort_unstable();
         for (_, id) in &gone[..gone.len().saturating_sub(MAX_GONE)] {
             self.undo.lineages.remove(id);
-        }
-    }
-
-    /// Records that a table is a copy of another, and takes its place.
-    pub(in crate::state) fn record_rebuild(&mut self, id: TableId, from: Rebuilt) {
-        if self.cluster_version() >= ClusterVersion::V4 {
-            self.undo.lineages.entry(id).or_default().rebuilt_from = Some(from);
         }
     }
 

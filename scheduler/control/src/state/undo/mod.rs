@@ -20,7 +20,6 @@ use self::lineage::Lineage;
 pub use self::{
     dropped::DroppedTable,
     history::{Point, Queue, Run, Span, Stamp},
-    lineage::Rebuilt,
 };
 use super::{
     any::AnyCommand,
