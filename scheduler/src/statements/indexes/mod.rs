@@ -96,7 +96,7 @@ impl IndexStatement {
 
     /// A `CREATE INDEX` that sqlparser has read.
     pub(super) fn create(index: &ast::CreateIndex) -> Result<Self> {
-        let parsed = Self::parse(&Text::new(index.to_string()), &Names::Public);
+        let parsed = Self::parse(&Text::new(&index.to_string()), &Names::Public);
         let parsed = parsed.map_err(|error| error.at_position(None))?;
         parsed.ok_or_else(|| Error::unsupported("this form of CREATE INDEX is not supported"))
     }
