@@ -24,7 +24,7 @@ use futures::FutureExt;
 
 #[doc(hidden)]
 pub use crate::bind::{
-    Catalog, FoundFunction, Sought, SqlFunction, bare_unit, check_decimals, has_parameter_in_values, lambda_of,
+    Catalog, FoundFunction, Protected, RowRule, Rules, Sought, SqlFunction, bare_unit, check_decimals, has_parameter_in_values, is_barrier, unchecked, lambda_of,
     locate_in_body, locate_in_row, reference_of, with_parameter_types,
 };
 pub use crate::compat::passes::{PASSES, Pass, run_on_query, run_on_result, run_on_table_query};

@@ -56,7 +56,7 @@ pub(super) struct Bound {
 pub(super) struct Budget {
     nodes: usize,
     /// The count of nodes at which the current expansion is too large.
-    limit: usize,
+    pub(super) limit: usize,
     copied: usize,
     /// Bytes of array literals that have become `IN` lists.
     pub(super) listed: usize,
@@ -162,7 +162,7 @@ impl Binder<'_> {
             Some(long) => self.in_place_of(written, &long, scope)?,
             None => self.node(written, scope)?,
         };
-        self.with_declared_type(written, bound)
+        self.with_declared_type(written, self.as_constant(bound))
     }
 
     fn expansion(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Option<Box<ast::Expr>>> {

@@ -144,6 +144,9 @@ impl Binder<'_> {
     pub(super) fn table(&self, name: &TableReference) -> Result<Arc<dyn TableSource>> {
         let resolved = self.resolved(name.clone());
         let missing = || {
+            if let Some(error) = self.refused.get(&resolved) {
+                return error.clone();
+            }
             let defaults = &self.session.config_options().catalog;
             let parts = [(&resolved.catalog, &defaults.default_catalog), (&resolved.schema, &defaults.default_schema)];
             let shown =
@@ -153,13 +156,17 @@ impl Binder<'_> {
         Ok(self.tables.get(&resolved).cloned().ok_or_else(missing)?)
     }
 
-    fn named_table(&self, name: &TableReference) -> Result<Relation> {
+    fn named_table(&mut self, name: &TableReference) -> Result<Relation> {
         if let TableReference::Bare { table } = name
             && let Some((_, rows)) = self.ctes.iter().rfind(|(own, _)| **own == **table)
         {
             return Ok(rows.clone());
         }
-        let mut rows = Relation::new(LogicalPlanBuilder::scan(name.clone(), self.table(name)?, None)?.build()?);
+        self.relation_of(self.table(name)?, &|binder, source| binder.scanned(name, source))
+    }
+
+    fn scanned(&self, name: &TableReference, source: Arc<dyn TableSource>) -> Result<Relation> {
+        let mut rows = Relation::new(LogicalPlanBuilder::scan(name.clone(), source, None)?.build()?);
         let key = self.catalog.as_ref().and_then(|catalog| catalog.primary_key(self.session, name));
         let key = key.map(|key| key.into_iter().map(|part| Column::new(Some(name.clone()), part)).collect());
         rows.columns.iter_mut().for_each(|own| own.key.clone_from(&key));

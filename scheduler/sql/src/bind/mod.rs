@@ -3,7 +3,7 @@
 //! * `scope` says what a name means, `types`, `lists`, `uuid_lists` and `registered` which SQL type a value has,
 //!   and `error` and `sought` where a statement is wrong.
 //! * `statement`, `query`, `cte`, `search`, `set_ops` and `values` bind whole queries.
-//! * `from`, `join`, `table_functions` and `pivot` bind `FROM`.
+//! * `from`, `join`, `table_functions` and `pivot` bind `FROM`, and `protected` applies row policies and column grants.
 //! * `select` orders the steps of a `SELECT`: `items`, `group`, `window`, `unnest` and `order`.
 //! * `expr` binds expressions, with `literals`, `parameters`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas`, `nesting`, `rows` and `forms`.
 //!
@@ -28,6 +28,7 @@ mod operators;
 mod order;
 mod parameters;
 mod pivot;
+mod protected;
 mod query;
 mod registered;
 mod rows;
@@ -53,7 +54,7 @@ use std::{
 use ancho_core::{dialect::SqlDialect, error::Error, release::ClusterVersion};
 use arrow::datatypes::FieldRef;
 use datafusion::{
-    common::{ResolvedTableReference, TableReference},
+    common::{ResolvedTableReference, ScalarValue, TableReference},
     datasource::provider_as_source,
     execution::SessionState,
     logical_expr::{Expr, LogicalPlan, TableSource, sqlparser::ast},
@@ -66,6 +67,7 @@ pub use self::{
     forms::bare_unit,
     lambdas::lambda_of,
     parameters::{has_parameter_in_values, with_parameter_types},
+    protected::{Protected, RowRule, Rules, is_barrier, unchecked},
     scope::reference_of,
     sought::{Sought, locate_in_body, locate_in_row},
 };
@@ -90,6 +92,19 @@ pub trait Catalog: Send + Sync {
 
     /// The function in the language SQL that has this name and so many parameters.
     fn function(&self, session: &SessionState, name: &TableReference, arguments: usize) -> FoundFunction;
+
+    /// The tables and views that the policies of the statement's tables may read.
+    fn read_by_policies(&self, _: &SessionState, _: &mut Statement) -> Vec<TableReference> {
+        Vec::new()
+    }
+
+    /// Notes that the rules of a protected table were applied.
+    fn admit(&self, _: &SessionState, _: &TableReference) {}
+
+    /// The value of a call such as `current_user`, if it is a part of the key of cached plans.
+    fn constant(&self, _: &SessionState, _: &Expr) -> Option<ScalarValue> {
+        None
+    }
 }
 
 /// An error if its stored definition cannot be parsed.
@@ -114,7 +129,7 @@ pub struct SqlFunction {
 ///
 /// # Errors
 /// The statement is wrong, or beyond a limit.
-pub(crate) async fn plan(session: &SessionState, statement: Statement, is_for_client: bool) -> Result<LogicalPlan> {
+pub(crate) async fn plan(session: &SessionState, mut statement: Statement, is_for_client: bool) -> Result<LogicalPlan> {
     let mut binder = Binder::new(session);
     for name in session.resolve_table_references(&statement)? {
         let name = binder.resolved(name);
@@ -125,7 +140,19 @@ pub(crate) async fn plan(session: &SessionState, statement: Statement, is_for_cl
             binder.tables.insert(name, provider_as_source(table));
         }
     }
-    binder.statement(statement, is_for_client).await
+    let of_policies = binder.catalog.as_ref().map(|catalog| catalog.read_by_policies(session, &mut statement));
+    for name in of_policies.unwrap_or_default() {
+        let name = binder.resolved(name);
+        let Ok(schema) = session.schema_for_ref(name.clone()) else { continue };
+        let found = schema.table(&name.table).await;
+        match found {
+            Ok(table) => binder.tables.extend(table.map(|table| (name, provider_as_source(table)))),
+            // The policy that reads it may be for another command.
+            Err(error) => drop(binder.refused.insert(name, error.into())),
+        }
+    }
+    let plan = binder.statement(statement, is_for_client).await?;
+    binder.check_denied(&plan).map(|()| plan)
 }
 
 /// A condition on the rows of a plan, which reads no table.
@@ -150,6 +177,12 @@ struct Binder<'a> {
     session: &'a SessionState,
     catalog: Option<Arc<Box<dyn Catalog>>>,
     tables: HashMap<ResolvedTableReference, Arc<dyn TableSource>>,
+    /// The tables of policies that the user may not read.
+    refused: HashMap<ResolvedTableReference, Error>,
+    /// The columns that the user may not read, by their names in the plan.
+    denied: HashMap<String, Error>,
+    /// The tables whose policies are being bound, innermost last.
+    in_policies_of: Vec<TableReference>,
     functions: HashMap<(TableReference, usize), Option<Arc<SqlFunction>>>,
     /// That of the session, or of the innermost `in_dialect` or SQL function.
     dialect: SqlDialect,
@@ -198,6 +231,9 @@ impl<'a> Binder<'a> {
             session,
             catalog: session.config().get_extension(),
             tables: HashMap::new(),
+            refused: HashMap::new(),
+            denied: HashMap::new(),
+            in_policies_of: Vec::new(),
             functions: HashMap::new(),
             dialect: SqlDialect::of(session.config()),
             ctes: Vec::new(),

@@ -198,7 +198,8 @@ impl Binder<'_> {
             function.create_table_provider_with_args(TableFunctionArgs::new(&constants, self.session))?,
         );
         let scanned = if matches!(table, TableFactor::Table { .. }) { format!("{name}()") } else { name.to_owned() };
-        let mut plan = LogicalPlanBuilder::scan(TableReference::bare(scanned), source, None)?.build()?;
+        self.relation_of(source, &|_, source| {
+        let mut plan = LogicalPlanBuilder::scan(TableReference::bare(scanned.as_str()), source, None)?.build()?;
         if let Some(arguments) = table_calls::arguments_of(table) {
             plan = table_calls::named_after(plan, &arguments)?;
         }
@@ -207,6 +208,7 @@ impl Binder<'_> {
             plan = project(plan, vec![value])?;
         }
         Ok(Relation::new(plan))
+})
     }
 
     /// The arguments of a call. A series gets the types that PostgreSQL would resolve them to.
