@@ -41,19 +41,21 @@ pub struct AccessKey {
     bypasses_policies: bool,
 }
 
-/// Equal for two states only if they have the same users, roles, grants and owners.
+/// Equal for two states only if they have the same users, roles, grants, owners and policies.
 ///
 /// It compares allocations, which it keeps alive. A counter would repeat in the states that transactions derive.
 #[derive(Clone)]
 pub struct AccessVersion {
     accounts: Accounts,
     grants: Grants,
+    policies: Arc<super::policies::Policies>,
 }
 
 impl PartialEq for AccessVersion {
     fn eq(&self, other: &Self) -> bool {
         let (own, theirs) = (&self.accounts, &other.accounts);
         self.grants.is_same(&other.grants)
+            && Arc::ptr_eq(&self.policies, &other.policies)
             && Arc::ptr_eq(&own.users, &theirs.users)
             && Arc::ptr_eq(&own.roles, &theirs.roles)
             && Arc::ptr_eq(&own.columns, &theirs.columns)
@@ -358,7 +360,7 @@ impl ClusterState {
     #[doc(hidden)]
     #[must_use]
     pub fn access_version(&self) -> AccessVersion {
-        AccessVersion { accounts: self.accounts.clone(), grants: self.grants.clone() }
+        AccessVersion { accounts: self.accounts.clone(), grants: self.grants.clone(), policies: Arc::clone(&self.policies) }
     }
 
     /// The user and all roles that it is a member of, also without inheriting from them.
@@ -517,6 +519,7 @@ impl ClusterState {
                 }
             }
         }
+        visible.hide_statistics(access);
         visible
     }
 }

@@ -31,6 +31,7 @@ pub enum AddedCommand {
     /// Changes of roles, owners and privileges: all or none.
     Access(Vec<super::roles::AccessChange>),
     Locks(super::locks::LockChange),
+    Policies(Box<super::policies::PolicyChange>),
     #[cfg(test)]
     Probe(super::tests::added::Probe),
 }

@@ -276,6 +276,9 @@ impl ClusterState {
         self.alter_foreign_keys(id, part);
         if let Some(name) = self.tables.get(&id).map(|table| table.name.clone()) {
             self.alter_column_grants(&name, part);
+            if let ColumnChange::Rename { name: column, to } = part {
+                self.rename_column_in_policies(&name, column, to);
+            }
         }
     }
 

@@ -82,6 +82,7 @@ impl ClusterState {
                     Ok(Outcome::Done.into())
                 }
                 super::AddedCommand::Access(changes) => self.change_access(changes, now_ms).map(AnyOutcome::from),
+                super::AddedCommand::Policies(change) => self.change_policies(*change).map(AnyOutcome::from),
                 super::AddedCommand::Functions(change) => self.change_functions(change).map(AnyOutcome::from),
                 super::AddedCommand::Sequences(change) => self.change_sequence(*change).map(AnyOutcome::from),
                 super::AddedCommand::Counter(change) => self.change_counter(*change).map(AnyOutcome::from),

@@ -60,6 +60,8 @@ pub(super) struct Cluster {
     pub(super) accounts: super::users::Accounts,
     #[serde(default, skip_serializing_if = "super::grants::Grants::is_empty")]
     pub(super) grants: super::grants::Grants,
+    #[serde(default, skip_serializing_if = "super::policies::Policies::is_empty")]
+    pub(super) policies: Arc<super::policies::Policies>,
 }
 
 /// What leads from one catalog to a later one.
@@ -193,6 +195,7 @@ impl Catalog {
             objects: state.permanent_objects(),
             accounts: state.accounts.clone(),
             grants: state.grants.clone(),
+            policies: Arc::clone(&state.policies),
         };
         let mut tables = state.tables.clone();
         tables.retain(|_, table| !table.name.is_temporary());

@@ -67,6 +67,8 @@ pub struct ClusterState {
     pub(crate) tokens: super::users::Tokens,
     #[serde(default, skip_serializing_if = "super::grants::Grants::is_empty")]
     pub(crate) grants: super::grants::Grants,
+    #[serde(default, skip_serializing_if = "super::policies::Policies::is_empty")]
+    pub(crate) policies: Arc<super::policies::Policies>,
     #[serde(default, skip_serializing_if = "super::commit_log::CommitLog::is_empty")]
     pub(crate) commit_log: super::commit_log::CommitLog,
     #[serde(default, skip_serializing_if = "super::undo::Undo::is_empty")]

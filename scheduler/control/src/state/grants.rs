@@ -226,6 +226,7 @@ impl ClusterState {
     /// Moves the grants and the owner of a table or view to its new name.
     pub(super) fn rename_grants(&mut self, from: &TableName, to: &TableName) {
         self.grants.rename(from, to);
+        self.rename_in_policies(from, to);
         self.accounts.columns.rename(from, to);
         self.accounts.owners.rename(&Owned::Table(from.clone()), &Owned::Table(to.clone()));
     }
@@ -267,7 +268,8 @@ impl ClusterState {
 
     /// A number that falls whenever something that has grants is dropped.
     pub(super) fn count_securables(&self) -> usize {
-        if self.grants.is_empty() && self.accounts.columns.is_empty() && self.accounts.owners.is_empty() {
+        let has_grants = !(self.grants.is_empty() && self.accounts.columns.is_empty());
+        if !has_grants && self.accounts.owners.is_empty() && self.policies.is_empty() {
             return 0;
         }
         let others = self.count_sequences() + self.enums().count();
@@ -275,6 +277,7 @@ impl ClusterState {
     }
 
     pub(super) fn forget_grants_on_dropped(&mut self) {
+        self.forget_policies_on_dropped();
         let tables: BTreeSet<&TableName> = self.listed().map(|table| &table.name).collect();
         let kept = self.grants.filtered(&|_, (object, _)| {
             matches!(object, Securable::Table(name) if tables.contains(name)) || self.has_securable(object)

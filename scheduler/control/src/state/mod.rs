@@ -55,6 +55,8 @@ mod numbered;
 mod outbox;
 mod owners;
 mod pairs;
+#[doc(hidden)]
+pub mod policies;
 mod positions;
 mod reads;
 mod recovery;

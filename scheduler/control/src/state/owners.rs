@@ -296,7 +296,7 @@ impl ClusterState {
             self.rename_column_grantee(role, None);
             self.accounts.file_readers.remove(role);
             self.forget_user_in_dropped(role);
-            // Policies: the role leaves them, and one without another role is dropped.
+            self.replace_in_policies(role, None);
         }
         Ok(())
     }

@@ -8,12 +8,15 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Refinement, Result},
+    ids::TableId,
     limits::too_large,
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Access, ClusterState, Outcome, TableName, apply::Applied, functions::Bindings};
+use super::{
+    Access, ClusterState, ColumnSummary, Outcome, Partitions, Privilege, TableName, apply::Applied, functions::Bindings, undo::DroppedTable,
+};
 
 /// Most policies of a cluster, and of one table.
 pub const MAX_POLICIES: (usize, usize) = (10_000, 100);
@@ -131,7 +134,7 @@ impl Policy {
     }
 
     fn validate(&self) -> Result<()> {
-        let wrong = |text: &str| Err(Error::invalid(text).with(ancho_core::error::Condition::Syntax));
+        let wrong = |text: &str| Err(Error::invalid(text).with(Condition::Syntax));
         match self.command {
             PolicyCommand::Select | PolicyCommand::Delete if self.check.is_some() => {
                 wrong("WITH CHECK cannot be applied to SELECT or DELETE")
@@ -297,9 +300,8 @@ impl ClusterState {
     #[doc(hidden)]
     #[must_use]
     pub fn hides_part(&self, access: &Access, name: &TableName) -> bool {
-        use super::Privilege::Select;
         self.restriction(access, name).is_some()
-            || (!access.holds(Select, name) && access.holds_on_any_column(Select, name))
+            || (!access.holds(Privilege::Select, name) && access.holds_on_any_column(Privilege::Select, name))
     }
 
     /// Checks that a user may do `what`, which concerns all rows of a table, to one that may have policies.
@@ -404,14 +406,82 @@ impl ClusterState {
 
     /// Renames a role, or without a new name takes it out of all policies, as `DROP OWNED` does.
     pub(super) fn replace_in_policies(&mut self, role: &str, by: Option<&str>) {
-        self.edit_policies(&|own| own.policies.values().any(|policy| policy.roles.contains(role)), &|own| {
+        let concerns = |own: &RowSecurity| own.policies.values().any(|policy| policy.roles.contains(role));
+        let edit = |own: &mut RowSecurity| {
             own.policies.retain(|_, policy| {
                 if policy.roles.remove(role) {
                     policy.roles.extend(by.map(str::to_owned));
                 }
                 !policy.roles.is_empty()
             });
-        });
+        };
+        self.edit_policies(&concerns, &edit);
+        let dropped = self.undo.dropped.values_mut().filter_map(|dropped| dropped.security.as_mut());
+        dropped.filter(|own| concerns(own)).for_each(|own| edit(Arc::make_mut(own)));
+    }
+
+    /// Takes from a state that is shown to a user what tells of rows and columns that the user may not read.
+    pub(super) fn hide_statistics(&mut self, access: &Access) {
+        let hidden = self.tables.values().filter(|table| self.hides_part(access, &table.name));
+        let hidden: BTreeSet<TableId> = hidden.map(|table| table.id).collect();
+        for id in &hidden {
+            if let Some(table) = self.tables.get_mut(id).map(Arc::make_mut) {
+                (table.version, table.partitions) = (0, Partitions::default());
+                table.columns.fill(ColumnSummary::default());
+            }
+            self.snapshots.published.remove(id);
+            self.relayouts.remove(id);
+        }
+        let is_owner = |dropped: &DroppedTable| access.owns(&dropped.table.name) || access.bypasses_policies();
+        let is_secured = |dropped: &DroppedTable| dropped.security.as_ref().is_some_and(|own| own.is_enabled);
+        self.undo.dropped.retain(|_, dropped| !is_secured(dropped) || is_owner(dropped));
+        if !hidden.is_empty() {
+            let all = std::mem::take(&mut self.written);
+            for (request, record) in all.latest() {
+                if record.table.is_some_and(|id| !hidden.contains(&id)) {
+                    self.written.push(request.clone(), record.clone(), self.cluster_version);
+                }
+            }
+        }
+    }
+
+    /// Whether a table that exists or was dropped has row security, under whatever name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_secured(&self, id: TableId) -> bool {
+        let security = match self.undo.dropped.get(&id) {
+            Some(dropped) => dropped.security.as_ref(),
+            None => self.tables.get(&id).and_then(|table| self.row_security(&table.name)),
+        };
+        security.is_some_and(|own| own.is_enabled)
+    }
+
+    /// Whether a plan that reads a table or view may depend on who runs it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_protected(&self, name: &TableName) -> bool {
+        self.row_security(name).is_some_and(|own| own.is_enabled) || self.accounts.columns.on(name).next().is_some()
+    }
+
+    /// Whether any table or view is.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_protection(&self) -> bool {
+        !(self.policies.tables.is_empty() && self.accounts.columns.is_empty())
+    }
+
+    /// The names that the policies of these tables read, and those that views and further policies lead to.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn read_by_policies<'a>(&'a self, names: impl IntoIterator<Item = &'a TableName>) -> BTreeSet<TableName> {
+        let (mut found, mut open) = (BTreeSet::new(), Vec::from_iter(names));
+        while let Some(name) = open.pop() {
+            let security = self.row_security(name).filter(|own| own.is_enabled);
+            let reads = security.into_iter().flat_map(|own| own.all_conditions()).flat_map(RowCondition::reads);
+            let of_view = self.view(name).into_iter().flat_map(|view| &view.reads);
+            open.extend(reads.chain(of_view).filter(|read| found.insert(TableName::clone(read))));
+        }
+        found
     }
 
     pub(super) fn forget_policies_on_dropped(&mut self) {

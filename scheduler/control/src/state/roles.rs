@@ -293,8 +293,9 @@ impl ClusterState {
         let granted = self.grants.of(role).and_then(|grants| grants.first()).map(|(object, _)| object.to_string());
         let on_column = || self.column_grants().find(|(_, grant)| grant.grantee == role);
         let granted = granted.or_else(|| on_column().map(|(table, _)| format!("table {table}")));
-        // Policies: a role that a policy names cannot be dropped.
-        granted.map(|object| format!("has privileges on {object}"))
+        let named = || self.policies().find(|(.., policy)| policy.roles.contains(role));
+        let by_policy = || named().map(|(table, name, _)| format!("is named by policy {name} of table {table}"));
+        granted.map(|object| format!("has privileges on {object}")).or_else(by_policy)
     }
 
     fn change_members(
@@ -337,6 +338,6 @@ impl ClusterState {
         }
         self.rename_owner(name, to);
         self.rename_column_grantee(name, to);
-        // Policies: they follow a renamed role, and a later role of a dropped one's name must not get them.
+        self.replace_in_policies(name, to);
     }
 }

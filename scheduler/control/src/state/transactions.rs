@@ -152,6 +152,7 @@ impl ClusterState {
         Self {
             tables: tables.collect(),
             grants: self.grants_as_of(snapshot),
+            policies: self.policies_as_of(snapshot),
             accounts: self.accounts_as_of(snapshot),
             objects: Arc::clone(&snapshot.objects),
             drafts: snapshot.drafts.clone(),

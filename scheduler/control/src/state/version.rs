@@ -63,6 +63,7 @@ impl AnyCommand {
                 | super::AddedCommand::Sequences(_)
                 | super::AddedCommand::Counter(_)
                 | super::AddedCommand::Enums(_)
+                | super::AddedCommand::Policies(_)
                 | super::AddedCommand::ExpireSnapshots { .. }
                 | super::AddedCommand::RecordCheckpoints { .. }
                 | super::AddedCommand::Functions(_) => ClusterVersion::V4,

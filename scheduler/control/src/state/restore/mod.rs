@@ -174,6 +174,7 @@ impl ClusterState {
         self.objects = cluster.objects;
         self.accounts = cluster.accounts;
         self.grants = cluster.grants;
+        self.policies = cluster.policies;
         // Those of the discarded state still have to be released.
         self.subscriptions.extend(cluster.subscriptions);
         self.refreshes = Refreshes::default();

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::grants::allows_drop;
 use crate::state::{
     Access, ClusterState, Comments, Executor, GrantChange, Outcome, Privilege, PublishedSnapshot, Securable,
-    SnapshotLease, Table, TableName, apply::Applied, is_internal_schema, tables::check_name,
+    SnapshotLease, Table, TableName, apply::Applied, is_internal_schema, policies::RowSecurity, tables::check_name,
 };
 
 /// The schema of dropped tables that executors still hold.
@@ -46,6 +46,8 @@ pub struct DroppedTable {
     pub(super) grants: BTreeMap<String, BTreeSet<Privilege>>,
     /// The users whose grants allowed them to drop it.
     pub(super) droppers: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::state) security: Option<Arc<RowSecurity>>,
 }
 
 impl DroppedTable {
@@ -132,7 +134,8 @@ impl ClusterState {
         let snapshots = self.snapshots.published.get(&id).cloned().unwrap_or_default();
         let comments = self.objects.comments.get(&id).cloned();
         let position = self.positions.get(&id).cloned();
-        let dropped = DroppedTable { table, at_ms: None, retention, snapshots, comments, position, grants, droppers };
+        let security = self.row_security(&table.name).cloned();
+        let dropped = DroppedTable { table, at_ms: None, retention, snapshots, comments, position, grants, droppers, security };
         self.undo.dropped.insert(id, dropped);
     }
 
@@ -147,6 +150,7 @@ impl ClusterState {
             position: None,
             grants: BTreeMap::new(),
             droppers: BTreeSet::new(),
+            security: None,
         };
         self.undo.dropped.insert(former.id, kept);
     }
@@ -235,6 +239,9 @@ impl ClusterState {
         self.tables.insert(id, Arc::new(table));
         self.keep_journals_as_backup(id);
         self.undo.dropped.remove(&id);
+        if let Some(security) = &dropped.security {
+            self.revive_policies(&dropped.table.name, &name, security);
+        }
         for (user, privileges) in dropped.grants {
             let objects = BTreeSet::from([Securable::Table(name.clone())]);
             // At the limit of grants, the table matters more.
