@@ -49,7 +49,7 @@ use self::{
     sharing::{Purpose, Shared, share_with},
 };
 use crate::{
-    catalog::{files, loads::LoadProgress},
+    catalog::{files, guard::Guard, loads::LoadProgress},
     clustering::{self, counts::FilterCounts},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
     optimizer::{cost_phase::CostPhase, rules, shared::Results, stages, windows},
@@ -152,6 +152,13 @@ impl Attempt {
         self.progress.as_ref()
     }
 
+    /// Another handle of the same attempt, for queries that run beside its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn beside(&self) -> Self {
+        Self::new(self.session.clone(), self.running.clone())
+    }
+
     /// The same attempt, for `EXPLAIN ANALYZE`.
     ///
     /// # Errors
@@ -236,6 +243,7 @@ impl Attempt {
 
     async fn planned_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<Planned> {
         let _span = Span::child("plan");
+        Guard::check_plan(&self.session, &plan)?;
         if let Some(used) = self.session.config().get_extension::<used_tables::UsedTables>() {
             used.add(&plan)?;
         }

@@ -1,26 +1,34 @@
 //! The catalog as a user who is not an admin sees it.
 //!
 //! Statements are authorized by the names in their text. This holds whatever that check misses: the planner gets no
-//! table that the user may not read, only its columns.
-use std::sync::Arc;
+//! table that the user may not read, only its columns. A table that the user may read in part comes with its rules, and
+//! can be scanned only after the binder has applied them. A plan that has reached it by another way is refused.
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
-    error::{Error, Result as CommonResult},
+    error::Result as CommonResult,
     identity::Role,
+    ids::TableId,
 };
-use ancho_control::state::{Access, ClusterState, Privilege, TableName, is_temporary_schema};
+use ancho_control::state::{
+    Access, ClusterState, Privilege, TableName, is_internal_schema, is_temporary_schema, policies::RowSecurity,
+};
 use ancho_macros::async_trait;
-use arrow::datatypes::SchemaRef;
+use ancho_sql::passes::{Protected, unchecked};
 use datafusion::{
     catalog::{CatalogProvider, CatalogProviderList, MemoryCatalogProviderList, SchemaProvider, Session},
-    datasource::TableProvider,
+    datasource::{TableProvider, source_as_provider},
     error::Result,
     execution::SessionState,
-    logical_expr::{Expr, TableType},
-    physical_plan::ExecutionPlan,
+    logical_expr::{LogicalPlan, TableType},
 };
+use parking_lot::Mutex;
 
-use super::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, SYSTEM_SCHEMA, loads::RunningLoads, rows_schema, system};
+use super::{
+    CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, ROWS_SCHEMA, SYSTEM_SCHEMA, federation::stored_table, loads::RunningLoads,
+    policies::{self, Intent}, rows_schema, system,
+};
+use crate::scans::for_each_scan;
 
 /// System tables that are computed from the part of the state that the user may see.
 const OF_STATE: [&str; 16] = [
@@ -61,8 +69,8 @@ pub const WITHHELD_CAUSE: &str = "the cause may quote stored values, so it is sh
 /// Why work on a table failed, as a user may see it. Failed casts, duplicate keys and the names of partitions quote values.
 #[doc(hidden)]
 #[must_use]
-pub fn shown_cause<'a>(access: &Access, table: &TableName, cause: &'a str) -> &'a str {
-    if access.holds(Privilege::Select, table) { cause } else { WITHHELD_CAUSE }
+pub fn shown_cause<'a>((state, access): (&ClusterState, &Access), table: &TableName, cause: &'a str) -> &'a str {
+    if access.holds(Privilege::Select, table) && !state.hides_part(access, table) { cause } else { WITHHELD_CAUSE }
 }
 
 /// Whether listings show a table, a view or a system table.
@@ -93,14 +101,165 @@ pub struct Guard {
     target: Option<TableName>,
     /// It plans the query of a view, which was authorized by the view's name.
     in_view: bool,
+    /// Whose policies and column grants apply: those of the user, or of a view's owner.
+    reader: Access,
+    /// `row_security` is off, so a statement fails where a policy would apply.
+    is_off: bool,
+    /// Shared with the guards of views.
+    statement: Arc<Mutex<Marks>>,
+}
+
+/// What a guard learns of its statement.
+#[derive(Debug, Default)]
+struct Marks {
+    /// The protected tables whose rules are in the plan.
+    applied: BTreeSet<TableName>,
+    intent: Option<Intent>,
+}
+
+/// In a session whose `row_security` is off.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct RowSecurityOff;
+
+/// Tells the session's guard what a write does with its target, before its query is bound.
+///
+/// # Errors
+/// `PermissionDenied` if the statement reads a column that the user may not.
+#[doc(hidden)]
+pub fn declare(session: &SessionState, intent: Intent) -> CommonResult<()> {
+    let Some(guard) = session.config().get_extension::<Guard>() else { return Ok(()) };
+    if guard.access.holds_on_any_column(Privilege::Select, &intent.table) {
+        let require = |column: &String| guard.access.require_column(Privilege::Select, &intent.table, column);
+        intent.reads.iter().try_for_each(require)?;
+    }
+    guard.statement.lock().intent = Some(intent);
+    Ok(())
+}
+
+/// Whether policies or column grants hide a part of a table from the session's user.
+#[doc(hidden)]
+#[must_use]
+pub fn hides_part(session: &SessionState, name: &TableName) -> bool {
+    session.config().get_extension::<Guard>().is_some_and(|guard| guard.state.hides_part(&guard.access, name))
+}
+
+/// Whether the session's statement reads such a table, so that counts of its rows must not be shown.
+#[doc(hidden)]
+#[must_use]
+pub fn reads_protected(session: &SessionState) -> bool {
+    session.config().get_extension::<Guard>().is_some_and(|guard| {
+        guard.statement.lock().applied.iter().any(|name| guard.state.hides_part(&guard.access, name))
+    })
 }
 
 impl Guard {
     /// Puts a guard between a session and its catalog.
     pub fn install(session: &mut SessionState, access: Access, state: &Arc<ClusterState>, target: Option<TableName>) {
         if let Some(catalog) = session.catalog_list().catalog(CATALOG) {
-            Self { catalog, access, state: Arc::clone(state), target, in_view: false }.apply(session);
+            Self::new(session, catalog, access, state, target).apply(session);
         }
+    }
+
+    fn new(
+        session: &SessionState,
+        catalog: Arc<dyn CatalogProvider>,
+        access: Access,
+        state: &Arc<ClusterState>,
+        target: Option<TableName>,
+    ) -> Self {
+        let (reader, state) = (access.clone(), Arc::clone(state));
+        let is_off = session.config().get_extension::<RowSecurityOff>().is_some();
+        Self { catalog, access, state, target, in_view: false, reader, is_off, statement: Arc::default() }
+    }
+
+    /// The session's guard, unless no table has row security.
+    pub(super) fn with_policies(session: &SessionState) -> Option<Arc<Self>> {
+        session.config().get_extension::<Self>().filter(|guard| guard.state.all_row_security().len() > 0)
+    }
+
+    pub(super) fn reader(&self) -> &Access {
+        &self.reader
+    }
+
+    pub(super) fn restriction(&self, name: &TableName) -> Option<&Arc<RowSecurity>> {
+        self.state.restriction(&self.reader, name)
+    }
+
+    pub(super) fn intent_for(&self, name: &TableName) -> Option<Intent> {
+        self.statement.lock().intent.clone().filter(|intent| intent.table == *name && !self.in_view)
+    }
+
+    /// Notes that the rules of these tables are in the session's plan.
+    pub(crate) fn mark(session: &dyn Session, names: impl IntoIterator<Item = TableName>) {
+        if let Some(guard) = session.config().get_extension::<Self>().filter(|guard| guard.state.has_protection()) {
+            guard.statement.lock().applied.extend(names);
+        }
+    }
+
+    /// Refuses a plan that scans a protected table without that mark.
+    pub(crate) fn check_plan(session: &SessionState, plan: &LogicalPlan) -> CommonResult<()> {
+        let Some(guard) = session.config().get_extension::<Self>().filter(|guard| guard.state.has_protection()) else {
+            return Ok(());
+        };
+        let mut unmarked = None;
+        for_each_scan(plan, |scan| {
+            if let Ok(provider) = source_as_provider(&scan.source)
+                && let Some(table) = stored_table(provider.as_ref())
+                && guard.state.hides_part(&guard.access, &table.name)
+                && !guard.statement.lock().applied.contains(&table.name)
+            {
+                unmarked = Some(table.name.to_string());
+            }
+        })?;
+        unmarked.map_or(Ok(()), |name| Err(unchecked(&name)))
+    }
+
+    /// The table as the binder gets it. `is_target`: with the IDs of the rows that the statement changes.
+    fn protected(&self, name: &TableName, table: Arc<dyn TableProvider>, is_target: bool) -> Arc<dyn TableProvider> {
+        if !self.state.hides_part(&self.reader, name) {
+            if self.in_view {
+                self.statement.lock().applied.insert(name.clone());
+            }
+            return table;
+        }
+        let intent = self.intent_for(name).filter(|_| is_target);
+        let rules = match self.restriction(name) {
+            Some(_) if self.is_off => Err(policies::switched_off(name)),
+            _ => policies::of_table((&self.state, &self.reader), (name, &table.schema()), intent.as_ref()),
+        };
+        Arc::new(Protected::new(table, policies::reference(name), rules))
+    }
+
+    /// Refuses a write that policies would check while `row_security` is off.
+    pub(super) fn check_row_security(&self, name: &TableName) -> CommonResult<()> {
+        if self.is_off { Err(policies::switched_off(name)) } else { Ok(()) }
+    }
+
+    /// The same for former rows, to which today's policies apply.
+    pub(super) fn protected_past(
+        session: &dyn Session,
+        name: &TableName,
+        rows: Arc<dyn TableProvider>,
+    ) -> CommonResult<Arc<dyn TableProvider>> {
+        let Some(guard) = session.config().get_extension::<Self>() else { return Ok(rows) };
+        if let Some(now) = guard.state.columns_of(name).filter(|_| guard.state.hides_part(&guard.reader, name)) {
+            // Policies and grants name today's columns, and a name may have passed from one column to another.
+            let then = rows.schema();
+            let is_same = then.fields().iter().zip(now.fields()).all(|(then, now)| then.name() == now.name());
+            let needs = || format!("all rows and columns of table {name} to read it before its columns changed");
+            guard.reader.unless(is_same, needs)?;
+        }
+        Ok(guard.protected(name, rows, false))
+    }
+
+    /// For `RESTORE`, which copies all rows and columns.
+    pub(super) fn check_whole(session: &dyn Session, name: &TableName) -> CommonResult<()> {
+        let Some(guard) = session.config().get_extension::<Self>() else { return Ok(()) };
+        guard.state.check_read(&guard.access, name)?;
+        guard.state.check_whole_table(&guard.access, name, "RESTORE TABLE")?;
+        Self::mark(session, [name.clone()]);
+        Ok(())
     }
 
     pub(super) fn access(&self) -> &Access {
@@ -115,10 +274,23 @@ impl Guard {
     }
 
     /// The session for planning a view, if it differs. Listings and system tables stay those of the user.
-    pub(super) fn for_view(session: &SessionState) -> Option<Box<SessionState>> {
-        let guard = session.config().get_extension::<Self>().filter(|guard| !guard.access.has_role(Role::Read))?;
+    pub(super) fn for_view(
+        session: &SessionState,
+        state: &Arc<ClusterState>,
+        view: &TableName,
+    ) -> Option<Box<SessionState>> {
+        let own = session.config().get_extension::<Self>();
+        if !state.has_protection() && own.as_ref().is_none_or(|guard| guard.access.has_role(Role::Read)) {
+            return None;
+        }
+        // Admins have no guard, but a view shows them no more than its owner sees.
+        let guard = match own {
+            Some(guard) => Self::clone(&guard),
+            None => Self::new(session, session.catalog_list().catalog(CATALOG)?, Access::unrestricted(), state, None),
+        };
+        let reader = state.view_access(view).unwrap_or_else(|| guard.access.clone());
         let mut session = Box::new(session.clone());
-        Self { in_view: true, ..Self::clone(&guard) }.apply(&mut session);
+        Self { in_view: true, reader, ..guard }.apply(&mut session);
         Some(session)
     }
 
@@ -127,14 +299,22 @@ impl Guard {
         session.config().get_extension::<Self>().map_or(Ok(()), |guard| guard.check_read(name))
     }
 
-    /// Grants on a name do not reach a former table of that name, also not through a view.
-    pub(super) fn check_predecessor(session: &dyn Session, name: &TableName) -> CommonResult<()> {
-        let guard = session.config().get_extension::<Self>();
-        guard.map_or(Ok(()), |guard| guard.access.require_role(Role::Read, &format!("a former table called {name}")))
+    /// Grants on a name do not reach a former table of that name, also not through a view. Nor do its policies.
+    pub(super) fn check_predecessor(session: &dyn Session, name: &TableName, id: Option<TableId>) -> CommonResult<()> {
+        let Some(guard) = session.config().get_extension::<Self>() else { return Ok(()) };
+        let is_secured = guard.restriction(name).is_some() || id.is_some_and(|id| guard.state.is_secured(id));
+        let what = format!("a former table called {name}");
+        guard.access.require_role(Role::Read, &what)?;
+        guard.reader.unless(!is_secured || guard.reader.bypasses_policies(), || format!("the role admin for {what}"))
     }
 
     fn check_read(&self, name: &TableName) -> CommonResult<()> {
-        if self.in_view { Ok(()) } else { self.state.check_read(&self.access, name) }
+        // Their tables hold copies of other tables' rows, under other names.
+        if is_internal_schema(&name.schema) && !name.schema.starts_with(ROWS_SCHEMA) {
+            let is_restricted = self.state.all_row_security().any(|(table, _)| self.restriction(table).is_some());
+            self.reader.unless(!is_restricted, || "the role admin for internal schemas".to_owned())?;
+        }
+        if self.in_view { Ok(()) } else { self.state.check_read_some(&self.access, name) }
     }
 }
 
@@ -187,11 +367,14 @@ impl SchemaProvider for GuardedSchema {
         let name = TableName { schema: self.name.clone(), table: table.to_owned() };
         let denial = match self.guard.check_read(&name) {
             Err(denial) if !is_target && self.name != INFORMATION_SCHEMA => denial,
-            _ => return self.inner.table(table).await,
+            _ => {
+                let stored = policies::stored_name(&self.name, table);
+                return Ok(self.inner.table(table).await?.map(|own| self.guard.protected(&stored, own, is_target)));
+            }
         };
         if access.sees(&name) {
             let columns = self.inner.table(table).await?;
-            return Ok(columns.map(|inner| Arc::new(Unreadable { inner, denial }) as Arc<dyn TableProvider>));
+            return Ok(columns.map(|inner| Arc::new(Protected::new(inner, policies::reference(&name), Err(denial))) as Arc<dyn TableProvider>));
         }
         if self.inner.table_exist(table) { Err(denial.into()) } else { Ok(None) }
     }
@@ -202,37 +385,5 @@ impl SchemaProvider for GuardedSchema {
 
     fn table_exist(&self, name: &str) -> bool {
         self.inner.table_exist(name)
-    }
-}
-
-/// A table that can be described and inserted into, but not scanned.
-#[derive(Debug)]
-struct Unreadable {
-    inner: Arc<dyn TableProvider>,
-    denial: Error,
-}
-
-#[async_trait]
-impl TableProvider for Unreadable {
-    fn schema(&self) -> SchemaRef {
-        self.inner.schema()
-    }
-
-    fn table_type(&self) -> TableType {
-        self.inner.table_type()
-    }
-
-    fn get_column_default(&self, column: &str) -> Option<&Expr> {
-        self.inner.get_column_default(column)
-    }
-
-    async fn scan(
-        &self,
-        _: &dyn Session,
-        _: Option<&Vec<usize>>,
-        _: &[Expr],
-        _: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        Err(self.denial.clone().into())
     }
 }

@@ -1,10 +1,10 @@
-//! What the binder asks of the cluster state: the primary keys that a query may rely on, and SQL functions.
+//! What the binder asks of the cluster state: the primary keys that a query may rely on, SQL functions, and what policies read.
 use ancho_common::table_options::TableOptions;
 use ancho_control::state::Table;
 use ancho_sql::passes::{Catalog, FoundFunction};
-use datafusion::{common::TableReference, execution::SessionState};
+use datafusion::{common::{ScalarValue, TableReference}, execution::SessionState, logical_expr::Expr, sql::parser::Statement};
 
-use super::{functions, table_name};
+use super::{functions, guard::Guard, policies::{self, Reached}, session_functions, table_name};
 use crate::distribute::topology::Topology;
 
 /// The primary key, unless it may repeat: with conflict detection off, and in the source of a dataset.
@@ -28,5 +28,17 @@ impl Catalog for Definitions {
 
     fn function(&self, session: &SessionState, name: &TableReference, arguments: usize) -> FoundFunction {
         functions::resolve(session, name, arguments)
+    }
+
+    fn read_by_policies(&self, session: &SessionState, statement: &mut Statement) -> Vec<TableReference> {
+        Reached::by(session, statement).reads.iter().map(policies::reference).collect()
+    }
+
+    fn admit(&self, session: &SessionState, table: &TableReference) {
+        Guard::mark(session, table_name(table));
+    }
+
+    fn constant(&self, session: &SessionState, call: &Expr) -> Option<ScalarValue> {
+        session_functions::keyed_value(call, session.config().get_extension::<Topology>()?.state.policy_settings())
     }
 }

@@ -31,6 +31,8 @@ pub mod names;
 #[doc(hidden)]
 pub mod past;
 #[doc(hidden)]
+pub mod policies;
+#[doc(hidden)]
 pub mod postgres;
 pub mod published;
 pub mod queries;

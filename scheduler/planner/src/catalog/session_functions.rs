@@ -1,5 +1,6 @@
 //! `current_user`, `current_schema()`, `current_setting()` and their synonyms. They become constants before a plan runs.
 use std::{
+    collections::BTreeSet,
     fmt,
     hash::{Hash, Hasher},
     sync::Arc,
@@ -70,6 +71,52 @@ pub fn are_called(plan: &LogicalPlan) -> bool {
         })
     });
     !matches!(walk, Ok(TreeNodeRecursion::Continue))
+}
+
+fn as_call(expr: &Expr) -> Option<(&SessionFunction, Vec<&ScalarValue>)> {
+    let Expr::ScalarFunction(call) = expr else { return None };
+    let function = call.func.inner().downcast_ref::<SessionFunction>()?;
+    Some((function, call.args.iter().map(constant).collect::<Option<_>>()?))
+}
+
+/// A literal, also with the cast to `text` that `pg_dump` writes.
+fn constant(argument: &Expr) -> Option<&ScalarValue> {
+    match argument {
+        Expr::Cast(cast) if cast.field.data_type().is_string() => constant(&cast.expr),
+        other => other.as_literal(),
+    }
+}
+
+fn setting_of(expr: &Expr) -> Option<String> {
+    let (_, arguments) = as_call(expr).filter(|(function, _)| function.name == SETTING)?;
+    Some(arguments.first()?.try_as_str()??.to_lowercase())
+}
+
+/// The value of a call, if the key of a cached plan has it: that has the users, and the values of `settings`.
+pub(super) fn keyed_value(expr: &Expr, settings: &BTreeSet<String>) -> Option<ScalarValue> {
+    let (function, arguments) = as_call(expr)?;
+    let is_keyed = match function.name {
+        SETTING => setting_of(expr).is_some_and(|name| settings.contains(&name)),
+        name => name != "current_schema",
+    };
+    if is_keyed { function.value(&arguments).ok() } else { None }
+}
+
+/// The settings that a plan reads by constant names, in lower case.
+#[doc(hidden)]
+#[must_use]
+pub fn settings_read(plan: &LogicalPlan) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    // The visitor raises no error.
+    let _ = plan.apply_plans(|node| {
+        node.apply_expressions(|root| {
+            root.apply(|part| {
+                names.extend(setting_of(part));
+                Ok(TreeNodeRecursion::Continue)
+            })
+        })
+    });
+    names
 }
 
 struct SessionFunction {

@@ -119,6 +119,7 @@ pub(super) async fn plan(session: &SessionState, statement: Statement, is_for_cl
 /// `NotFound` if it is not kept; `PermissionDenied`; those of the store.
 #[doc(hidden)]
 pub async fn open(session: &SessionState, name: &TableName, moment: &Moment) -> Result<Past> {
+    Guard::check_whole(session, name)?;
     loop {
         let found = find(session, name, moment);
         if !PastTables::fetch(session).await {
@@ -161,12 +162,13 @@ fn call(
     };
     let moment = moment(wanted)?;
     let past = find(args.session(), &name, &moment)?;
-    let Some(zone) = scope_of(args.session()).time_zone.clone() else { return Ok(past.rows) };
+    let protected = |rows| Guard::protected_past(args.session(), &name, rows);
+    let Some(zone) = scope_of(args.session()).time_zone.clone() else { return protected(past.rows) };
     let label = match moment {
         Moment::Snapshot(id) => id,
         Moment::Point(_) => format!("{}.{}", past.table.map_or(0, |table| table.id.0), past.version),
     };
-    Ok(time_zone::localized(past.rows, TableReference::bare(format!("{name}@{label}")), &zone)?)
+    protected(time_zone::localized(past.rows, TableReference::bare(format!("{name}@{label}")), &zone)?)
 }
 
 fn find(session: &dyn Session, name: &TableName, moment: &Moment) -> Result<Past> {
@@ -188,7 +190,7 @@ fn find(session: &dyn Session, name: &TableName, moment: &Moment) -> Result<Past
         Moment::Point(point) => at_point(session, &topology, live.ok_or_else(|| missing(name))?, *point)?,
     };
     if !live.zip(past.table.as_ref()).is_some_and(|(live, read)| live.id == read.id) {
-        Guard::check_predecessor(session, name)?;
+        Guard::check_predecessor(session, name, past.table.as_ref().map(|table| table.id))?;
     }
     Ok(past)
 }

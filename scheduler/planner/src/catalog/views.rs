@@ -13,7 +13,7 @@ use std::{
 
 use ancho_common::{
     dialect::SqlDialect,
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     limits::{too_complex, watch},
 };
 use ancho_control::state::{ClusterState, TableName, View};
@@ -37,6 +37,7 @@ use datafusion::{
     physical_plan::ExecutionPlan,
     sql::parser::Statement,
 };
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use super::{
@@ -44,6 +45,7 @@ use super::{
     functions::{self, Lookup},
     guard::Guard,
     names::{Names, Relations},
+    policies::Reached,
 };
 use crate::reads::ReadSet;
 
@@ -115,12 +117,14 @@ fn is_wildcard(item: &SelectItem) -> bool {
 pub(super) struct PlannedViews {
     state: Arc<ClusterState>,
     planned: Mutex<HashMap<TableName, Arc<ViewTable>>>,
+    /// Those that are being planned. Only through a policy can a view lead back to itself.
+    open: Mutex<Vec<TableName>>,
     are_large: AtomicBool,
 }
 
 impl PlannedViews {
     pub(super) fn new(state: Arc<ClusterState>) -> Self {
-        Self { state, planned: Mutex::default(), are_large: AtomicBool::new(false) }
+        Self { state, planned: Mutex::default(), open: Mutex::default(), are_large: AtomicBool::new(false) }
     }
 
     pub(super) fn get(&self, schema: &str, table: &str) -> Option<Arc<dyn TableProvider>> {
@@ -136,18 +140,52 @@ impl PlannedViews {
         let mut statement = ViewQuery::parse(&view.sql, &Names::View(view))?.statement;
         self.check_copies(&relations(&mut statement)?)?;
         let tag = format!("_view{}", self.planned.lock().len());
-        let unguarded = Guard::for_view(session);
+        let unguarded = Guard::for_view(session, &self.state, &view.name);
         let session = unguarded.as_deref().unwrap_or(session);
         let in_dialect = with_dialect(session, SqlDialect::of_stored(&view.sql).0);
         let session = in_dialect.as_deref().unwrap_or(session);
         let in_public = functions::has_calls(&view.bindings).then(|| Lookup::Public.apply(session)).flatten();
         let session = in_public.as_deref().unwrap_or(session);
         self.reserve_for_calls(session, &mut statement).await;
+        self.plan_for_policies(session, &mut statement).await?;
         let plan = with_columns(files::plan_tagged(session, statement, &tag, false).await?, view)?;
         let (operators, schema) = (check_size(&plan)?, Arc::clone(plan.schema().inner()));
         let table = ViewTable { view: Arc::clone(view), schema, plan: Some(plan), operators };
         self.planned.lock().insert(view.name.clone(), Arc::new(table));
         Ok(())
+    }
+
+    /// Plans the views among `names`, and those below them. Returns whether there are any.
+    async fn plan_below(&self, session: &SessionState, names: &[&TableName]) -> Result<bool> {
+        let below = self.state.views_below(names.iter().copied())?;
+        if below.iter().map(|view| view.sql.len()).sum::<usize>() > SMALL_BYTES {
+            self.are_large.store(true, Ordering::Relaxed);
+            reserve_stack().await;
+        }
+        for view in &below {
+            if let Some(reads) = session.config().get_extension::<ReadSet>() {
+                reads.record_view(view);
+            }
+            if self.planned.lock().contains_key(&view.name) {
+                continue;
+            }
+            watch::checkpoint()?;
+            if self.open.lock().contains(&view.name) {
+                let text = format!("infinite recursion detected in a policy that reads view {}", view.name);
+                return Err(Error::invalid(text).refined(Refinement::PolicyRecursion));
+            }
+            self.open.lock().push(view.name.clone());
+            let planned = Box::pin(self.plan(session, view)).await;
+            self.open.lock().retain(|open| *open != view.name);
+            planned.map_err(|error| error.context(&format!("view {}", view.name)))?;
+        }
+        Ok(!below.is_empty())
+    }
+
+    /// Plans the views that the policies of a statement's tables read.
+    fn plan_for_policies<'a>(&'a self, session: &'a SessionState, statement: &mut Statement) -> BoxFuture<'a, Result<bool>> {
+        let reads = Reached::by(session, statement).reads;
+        Box::pin(async move { self.plan_below(session, &Vec::from_iter(&reads)).await })
     }
 
     /// The bodies of functions make a statement deeper than its text, as views do.
@@ -193,23 +231,10 @@ pub(super) async fn prepare(session: &SessionState, statement: &mut Statement) -
         return Ok(false);
     }
     let counts = relations(statement)?;
-    let below = views.state.views_below(counts.keys())?;
-    if below.iter().map(|view| view.sql.len()).sum::<usize>() > SMALL_BYTES {
-        views.are_large.store(true, Ordering::Relaxed);
-        reserve_stack().await;
-    }
-    for view in &below {
-        if let Some(reads) = session.config().get_extension::<ReadSet>() {
-            reads.record_view(view);
-        }
-        let is_planned = views.planned.lock().contains_key(&view.name);
-        if !is_planned {
-            watch::checkpoint()?;
-            Box::pin(views.plan(session, view)).await.map_err(|error| error.context(&format!("view {}", view.name)))?;
-        }
-    }
+    let has_views = views.plan_below(session, &Vec::from_iter(counts.keys())).await?;
+    views.plan_for_policies(session, statement).await?;
     views.check_copies(&counts)?;
-    Ok(!below.is_empty())
+    Ok(has_views)
 }
 
 /// Whether the views that the session has inlined need more stack than the text of its statement suggests.

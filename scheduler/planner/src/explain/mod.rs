@@ -26,6 +26,7 @@ use self::metrics::filled;
 use super::attempt::{Attempt, Planned};
 use crate::{
     attempt::sharing::{Purpose, Shared, share},
+    catalog::guard::reads_protected,
     optimizer::stages::prune_for_run,
     refusal::PlanResult,
 };
@@ -55,6 +56,9 @@ fn rows(parts: &[(&str, String)]) -> Result<RecordBatch> {
 /// # Errors
 /// The statement cannot be planned.
 pub async fn explain(attempt: &Attempt, plan: LogicalPlan, tree: bool) -> PlanResult<RecordBatch> {
+    if reads_protected(attempt.session()) {
+        return without_statistics(attempt, &plan, None);
+    }
     let Shared { plan, descriptions } = share(attempt, plan, Purpose::Explain).await;
     let Planned { physical, costed } = attempt.planned(plan.clone()).await?;
     let physical = prune_for_run(physical, attempt.session())?;
@@ -72,6 +76,14 @@ pub async fn explain(attempt: &Attempt, plan: LogicalPlan, tree: bool) -> PlanRe
         display_plan_ascii(physical.as_ref(), false)
     };
     parts.push(("distributed_plan", text));
+    Ok(rows(&parts)?)
+}
+
+/// For a user who may read only a part of a table. The order of joins, the partitions and all counts depend on the rest.
+fn without_statistics(attempt: &Attempt, plan: &LogicalPlan, summary: Option<String>) -> PlanResult<RecordBatch> {
+    let mut parts = Vec::from_iter(summary.map(|text| ("summary", text)));
+    parts.push(("logical_plan", attempt.session().optimize(plan)?.display_indent().to_string()));
+    parts.push(("distributed_plan", "not shown, since it depends on rows or columns that the user may not read".into()));
     Ok(rows(&parts)?)
 }
 
@@ -95,6 +107,11 @@ pub async fn analyze(
     per_task: bool,
     started: Instant,
 ) -> PlanResult<RecordBatch> {
+    if reads_protected(attempt.session()) {
+        let stream = attempt.stream(plan.clone()).await?;
+        let count = stream.try_fold(0, |count, batch| std::future::ready(Ok(count + batch.num_rows()))).await?;
+        return without_statistics(attempt, &plan, Some(format!("rows={count}")));
+    }
     // Tasks report their metrics only then.
     let attempt = &attempt.analyzing()?;
     let sharing = Instant::now();

@@ -17,6 +17,7 @@ pub mod join_filters;
 pub mod join_selection;
 pub(crate) mod long_lists;
 pub(crate) mod maintained;
+mod policy_barriers;
 pub mod projections;
 pub mod pushdown;
 pub(crate) mod recursion;

@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_common::{ids::TableId, partition::key};
-use ancho_control::state::{ClusterState, Table, TableName, View, functions::FunctionsVersion};
+use ancho_control::state::{AccessVersion, ClusterState, Table, TableName, View, functions::FunctionsVersion};
 use ancho_semantics::dialect::time::distant::is_distant;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::common::ScalarValue;
@@ -24,6 +24,11 @@ pub struct Basis {
     pub(super) views: Vec<Arc<View>>,
     /// Any new function may hide one that the plan calls.
     functions: Option<FunctionsVersion>,
+    /// How many of `tables` the statement and its views read. The others are read by policies.
+    own_tables: usize,
+    access: Option<AccessVersion>,
+    /// Its tables and views that have row security or column grants.
+    pub(super) protected: Vec<TableName>,
     /// The tables as they were, if the plan depends on their statistics.
     pub(crate) statistics: Vec<Arc<Table>>,
     /// The state, if the plan may depend on all of it.
@@ -48,16 +53,28 @@ struct Definition {
 impl Basis {
     /// `named` are the tables and views that the statement itself names. `None` if one is missing.
     pub fn of(state: &ClusterState, scope: Scope, mut named: Vec<TableName>) -> Option<Self> {
-        let (views, mut tables) = (state.views_below(&named).ok()?, Vec::new());
-        let all = named.iter().chain(views.iter().flat_map(|view| &view.reads));
-        for name in all.filter(|name| state.view(name).is_none()) {
-            let table = state.table(name)?;
+        let (mut views, mut tables) = (state.views_below(&named).ok()?, Vec::new());
+        let mut all = Vec::from_iter(named.iter().chain(views.iter().flat_map(|view| &view.reads)).cloned());
+        let add = |tables: &mut Vec<Definition>, table: &Arc<Table>| {
             tables.push(Definition::of(state, table));
             tables.extend(state.pinned_copy(table).map(|copy| Definition::of(state, copy)));
+        };
+        for name in all.iter().filter(|name| state.view(name).is_none()) {
+            add(&mut tables, state.table(name)?);
         }
+        let own_tables = tables.len();
+        for name in state.read_by_policies(&all) {
+            if !all.contains(&name) {
+                views.extend(state.view(&name).cloned());
+                state.table(&name).into_iter().for_each(|table| add(&mut tables, table));
+                all.push(name);
+            }
+        }
+        all.retain(|name| state.is_protected(name));
         // A name that is shadowed already was written with its schema.
         named.retain(|name| !scope.shadows(state, name));
-        Some(Self { scope, named, tables, views, functions: Some(state.functions_version()), ..Self::default() })
+        let (functions, access) = (Some(state.functions_version()), (!all.is_empty()).then(|| state.access_version()));
+        Some(Self { scope, named, tables, views, functions, own_tables, access, protected: all, ..Self::default() })
     }
 
     /// Holds on this very state only.
@@ -65,17 +82,32 @@ impl Basis {
         Self { state: Some(Arc::downgrade(state)), ..Self::default() }
     }
 
-    /// Whether the plan may run on `state`. Privileges are checked by each run.
+    /// Whether the plan may run on `state`. Privileges on whole tables are checked by each run.
     pub fn holds_on(&self, state: &ClusterState) -> bool {
         self.state.as_ref().is_none_or(|own| std::ptr::eq(own.as_ptr(), state))
             && self.tables.iter().all(|table| table.holds_on(state))
             && self.views.iter().all(|view| state.view(&view.name).is_some_and(|found| Arc::ptr_eq(found, view)))
             && self.functions.as_ref().is_none_or(|functions| *functions == state.functions_version())
+            && self.has_same_rules(state)
             && !self.named.iter().any(|name| self.scope.shadows(state, name))
             && self.statistics.iter().all(|then| state.tables.get(&then.id).is_some_and(|now| are_similar(then, now)))
     }
 
-    /// The tables that the statement or one of its views names, and their pinned copies.
+    /// A plan over tables that everyone reads whole outlasts changes of users and grants.
+    fn has_same_rules(&self, state: &ClusterState) -> bool {
+        if self.protected.is_empty() {
+            let mut names = self.tables.iter().map(|table| &table.name).chain(self.views.iter().map(|view| &view.name));
+            return !(state.has_protection() && names.any(|name| state.is_protected(name)));
+        }
+        self.access.as_ref() == Some(&state.access_version())
+    }
+
+    /// As [`tables`](Self::tables), without those that only policies read.
+    pub fn own_tables<'a>(&self, state: &'a ClusterState) -> Vec<&'a Arc<Table>> {
+        self.tables[..self.own_tables].iter().filter_map(|table| state.tables.get(&table.id)).collect()
+    }
+
+    /// The tables that the statement or one of its views or policies names, and their pinned copies.
     pub fn tables<'a>(&self, state: &'a ClusterState) -> Vec<&'a Arc<Table>> {
         self.tables.iter().filter_map(|table| state.tables.get(&table.id)).collect()
     }

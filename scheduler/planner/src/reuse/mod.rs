@@ -46,7 +46,7 @@ use self::{
     memo::{Memo, Prepared},
 };
 use crate::{
-    catalog::{scope::Scope, session_functions, table_name, views},
+    catalog::{guard::Guard, scope::Scope, session_functions, table_name, views},
     lookup::parameters::are_only_compared,
     optimizer::rules::logical::{analyze, fold},
     reads::ReadSet,
@@ -169,6 +169,8 @@ impl ReusablePlan {
         if let Some(reads) = session.config().get_extension::<ReadSet>() {
             self.basis.views.iter().for_each(|view| reads.record_view(view));
         }
+        // The binder made this plan, under rules that its basis vouches for.
+        Guard::mark(&*session, self.basis.protected.iter().cloned());
         let Some(generic) = &self.generic else {
             return Ok((bind::tables(self.plan.clone(), session)?, self.memo.clone()));
         };

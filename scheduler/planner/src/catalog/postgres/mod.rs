@@ -107,6 +107,9 @@ pub(super) fn plan(
         stored_depth: 0,
         stored_call: None,
     };
+    for mut condition in super::policies::Reached::by(session, &mut statement).expressions() {
+        let _: ControlFlow<()> = condition.walk_mut(&mut uses);
+    }
     if let Statement::Statement(sql) = &mut statement {
         let _: ControlFlow<()> = sql.walk_mut(&mut uses);
         uses.tables |= uses.dialect.is_postgresql() && described(sql).is_some();

@@ -12,7 +12,7 @@ pub(crate) fn is_infallible(expr: &Expr, schema: &DFSchema) -> bool {
     expr.exists(|part| Ok(!is_infallible_step(part, schema))).is_ok_and(|fails| !fails)
 }
 
-fn is_infallible_step(expr: &Expr, schema: &DFSchema) -> bool {
+pub(crate) fn is_infallible_step(expr: &Expr, schema: &DFSchema) -> bool {
     use Operator::{And, Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq, Or};
     match expr {
         Expr::Column(_)
