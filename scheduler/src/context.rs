@@ -592,6 +592,7 @@ impl StatementContext {
         caller: &Caller,
     ) -> PlanResult<u64> {
         check_takes_writes(table, kind)?;
+        let policy = self.row_policy(attempt, table, kind)?;
         let mut written = if let Some(transaction) = &self.within {
             let (staged, translation) = (transaction.staged(), Translation::of(state, table, kind.form())?);
             let (stored, input) = match &translation {
@@ -602,6 +603,7 @@ impl StatementContext {
                 .writer
                 .with_log(transaction.log())
                 .with_draws(Draws::of(attempt))
+                .with_policy(policy)
                 .write_within(attempt, (state, stored), input, kind, caller, &staged)
                 .await;
             if let (Some(translation), Err(failure)) = (&translation, &mut write) {
@@ -610,7 +612,7 @@ impl StatementContext {
             write.map(|write| write.map_or(0, |write| transaction.staged_more(write)))
         } else {
             let writer = self.writer.with_reads(attempt.session().config().get_extension::<Reads>());
-            writer.with_draws(Draws::of(attempt)).write(attempt, state, table, input, kind, caller).await
+            writer.with_draws(Draws::of(attempt)).with_policy(policy).write(attempt, state, table, input, kind, caller).await
         };
         if let Err(failure) = &mut written {
             let error = Box::pin(self.writer.unless_replaced(failure.error.clone(), table, caller)).await;

@@ -103,19 +103,22 @@ impl Written {
 }
 
 impl Mentions {
+    /// The columns of a table that they may mean.
+    pub(crate) fn columns(&self, name: &TableName, state: &ClusterState) -> Vec<String> {
+        let all = column_names(state, name);
+        let is_column = |word: &String| all.iter().any(|column| column.to_lowercase() == *word);
+        let is_whole = self.is_whole || self.rows.intersection(&self.names).any(|row| !is_column(row));
+        let is_named = |lower: String| self.names.contains(&lower) || self.qualifiers.contains(&lower);
+        all.iter().filter(|column| is_whole || is_named(column.to_lowercase())).cloned().collect()
+    }
+
     fn check(&self, name: &TableName, access: &Access, state: &ClusterState) -> Result<()> {
         if access.holds(Privilege::Select, name) {
             return Ok(());
         }
-        let all = column_names(state, name);
-        let is_column = |word: &String| all.iter().any(|column| column.to_lowercase() == *word);
-        let is_whole = self.is_whole || self.rows.intersection(&self.names).any(|row| !is_column(row));
-        for column in &all {
-            let lower = column.to_lowercase();
-            if is_whole || self.names.contains(&lower) || self.qualifiers.contains(&lower) {
-                access.require_any_column(Privilege::Select, name)?;
-                access.require_column(Privilege::Select, name, column)?;
-            }
+        for column in self.columns(name, state) {
+            access.require_any_column(Privilege::Select, name)?;
+            access.require_column(Privilege::Select, name, &column)?;
         }
         Ok(())
     }
@@ -150,6 +153,10 @@ pub(crate) enum Need {
     Create(TableName),
     /// The role write, or to own the schema.
     DropSchema(String),
+    /// To own a table, in order to change its row security.
+    Policies(TableName),
+    /// To own a table that has row security, for what concerns all its rows.
+    AllRows(TableName, &'static str),
     /// To replace or drop a function, if it exists.
     Function(Signature),
 }
@@ -167,6 +174,16 @@ impl Need {
                 if !state.has_relation(name) =>
             {
                 Ok(())
+            }
+            Self::Policies(name) => {
+                access.unless(access.owns(name) || !state.has_relation(name), || format!("to own table {name}"))
+            }
+            Self::AllRows(name, what) => state.check_whole_table(access, name, what),
+            Self::Table(privilege @ (Privilege::Alter | Privilege::Drop), name)
+                if state.restriction(access, name).is_some() && !access.owns(name) =>
+            {
+                access.require(*privilege, name)?;
+                state.check_whole_table(access, name, privilege.name())
             }
             Self::Read(name) => state.check_read_some(access, name),
             Self::Write(privilege, name, columns) => Self::Table(*privilege, name.clone())
@@ -211,8 +228,16 @@ impl Need {
                 _ => Ok(()),
             },
             Self::DropSchema(name) if access.owns_object(&Owned::Schema(name.clone())) => Ok(()),
-            Self::DropSchema(_) => access.require_role(Role::Write, "DROP SCHEMA"),
+            Self::DropSchema(schema) => {
+                access.require_role(Role::Write, "DROP SCHEMA")?;
+                let mut secured = state.all_row_security().map(|(name, _)| name).filter(|name| name.schema == *schema);
+                secured.try_for_each(|name| state.check_whole_table(access, name, "DROP SCHEMA"))
+            }
             Self::Function(signature) => {
+                // Who replaces it decides what the policies that call it pass.
+                for (table, ..) in state.policies_calling(signature) {
+                    access.unless(access.owns(table), || format!("to own table {table}, whose policy calls it"))?;
+                }
                 let is_allowed = state.function(signature).is_none_or(|function| access.may_drop_function(function));
                 let name = &signature.name;
                 access.unless(is_allowed, || format!("to own function {name}, or DROP on schema {}", name.schema))
@@ -232,6 +257,8 @@ pub(crate) struct Permit {
     pub(crate) needs: Vec<Need>,
     /// The table whose rows the statement changes, which its plan scans even without `SELECT`.
     pub(crate) target: Option<TableName>,
+    /// What it does with them.
+    pub(crate) intent: Option<crate::authorization::intent::Declared>,
     /// Its event in the audit log, if it is recorded.
     pub(crate) event: Option<&'static str>,
 }

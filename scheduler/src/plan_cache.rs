@@ -1,4 +1,4 @@
-//! The plan cache: look-ups, inserts and the plans of queries, by statement, scope and dialect.
+//! The plan cache: look-ups, inserts and the plans of queries, by statement, scope, dialect and reader.
 //!
 //! An entry may be used on every state on which its [`Basis`] holds. It has no rows and grants no privilege.
 use std::{
@@ -9,10 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::dialect::SqlDialect;
+use ancho_common::{dialect::SqlDialect, identity::Role};
+use ancho_frontend::request::{Principal, RequestContext};
 use ancho_planner::{catalog::scope::Scope, reuse::basis::Basis};
 use arrow::{array::RecordBatch, util::display::array_value_to_string};
 use moka::{Expiry, policy::EvictionPolicy, sync::Cache};
+
+use crate::context::Engine;
 
 /// Beyond this size the least recently used entries are evicted.
 const CAPACITY: u64 = 128 << 20;
@@ -36,6 +39,35 @@ pub(crate) struct Key {
     text: String,
     /// The parameters, if the plan depends on them.
     values: Option<RecordBatch>,
+    /// Set once the cluster has row policies or column grants.
+    reader: Option<Box<Reader>>,
+}
+
+/// What decides the rules of a protected table, besides the scope's user and the state.
+#[derive(Clone, PartialEq, Hash)]
+struct Reader {
+    session_user: String,
+    /// The ID has the roles that a JWT claims.
+    login: Option<(String, Option<Role>)>,
+    row_security: bool,
+    /// Those that policies read. The plan has their values as literals.
+    settings: Vec<(String, Option<String>)>,
+}
+
+impl Engine {
+    /// The key of a request's statement. To store a plan, take it after the plan's state was read.
+    pub(crate) fn key_for(&self, request: &RequestContext, text: &str, values: Option<&RecordBatch>) -> Option<Key> {
+        let (state, settings) = (self.node().state(), &request.settings);
+        let reader = state.has_protection().then(|| {
+            Box::new(Reader {
+                session_user: request.session_user().to_owned(),
+                login: if let Principal::User(user) = &request.principal { Some((user.id.clone(), user.role)) } else { None },
+                row_security: settings.row_security(),
+                settings: state.policy_settings().iter().map(|name| (name.clone(), settings.get(name).ok())).collect(),
+            })
+        });
+        Key::of(self.scope_of(request), settings.dialect(), text, values).map(|key| Key { reader, ..key })
+    }
 }
 
 impl Key {
@@ -51,6 +83,7 @@ impl Key {
             dialect,
             text: text.to_owned(),
             values: values.cloned(),
+            reader: None,
         })
     }
 }
@@ -60,7 +93,7 @@ impl Eq for Key {}
 
 impl Hash for Key {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.scope.user, &self.scope.temporary, &self.text).hash(state);
+        (&self.scope.user, &self.scope.temporary, &self.text, &self.reader).hash(state);
         for column in self.values.iter().flat_map(RecordBatch::columns) {
             array_value_to_string(column, 0).ok().hash(state);
         }

@@ -37,7 +37,7 @@ pub(super) async fn list(engine: &StatementContext) -> Result<Value> {
         let why = state.troubles.get(&name.to_string()).cloned().unwrap_or_else(|| awaited(&name, dataset).message);
         let mut entry = json!({
             "name": name.to_string(), "from": dataset.from, "ready": false, "status": "Error",
-            "error_message": format!("Not served: {}", shown_cause(&access, &name, &why)),
+            "error_message": format!("Not served: {}", shown_cause((&state, &access), &name, &why)),
         });
         if name.schema != "public" {
             entry["schema"] = name.schema.into();
@@ -50,7 +50,7 @@ pub(super) async fn list(engine: &StatementContext) -> Result<Value> {
         .map(|table| {
             let mut entry = standing(&state, table);
             if let Value::String(cause) = &mut entry["error_message"] {
-                *cause = shown_cause(&access, &table.name, cause).to_owned();
+                *cause = shown_cause((&state, &access), &table.name, cause).to_owned();
             }
             if table.name != TableName::public(&table.name.table) {
                 entry["schema"] = table.name.schema.as_str().into();

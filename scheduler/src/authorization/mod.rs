@@ -3,6 +3,7 @@
 //! * `statements` – what each kind of statement needs
 //! * [`actions`] – the role that each admin action needs
 //! * `columns` – the columns that a write sets and reads
+//! * [`intent`] – what a write does with its target, for row policies
 //! * `definitions` – locations in specs and table options; the owners of new tables
 //!
 //! Queries and DML are checked by each attempt, on the state that it reads anyway. So a `REVOKE` holds on every
@@ -11,6 +12,7 @@
 pub(crate) mod actions;
 mod columns;
 mod definitions;
+pub(crate) mod intent;
 mod statements;
 
 use std::sync::Arc;
@@ -21,7 +23,7 @@ use ancho_common::{
 };
 use ancho_control::state::{Access, ClusterState, Privilege, TableName};
 use ancho_frontend::request::RequestContext;
-use ancho_planner::catalog::guard::{Guard, WITHHELD_CAUSE};
+use ancho_planner::catalog::guard::{Guard, RowSecurityOff, WITHHELD_CAUSE};
 use datafusion::execution::SessionState;
 
 use crate::{
@@ -70,7 +72,8 @@ impl StatementContext {
     /// The part of a state that listings may show the user.
     pub(crate) fn visible(&self, state: Arc<ClusterState>) -> Result<Arc<ClusterState>> {
         let access = self.access(&state)?;
-        Ok(if access.has_role(Role::Read) { state } else { Arc::new(state.visible_to(&access)) })
+        let sees_all = access.has_role(Role::Admin) || (access.has_role(Role::Read) && !state.has_protection());
+        Ok(if sees_all { state } else { Arc::new(state.visible_to(&access)) })
     }
 
     /// Also true without authentication once the session has taken a role.
@@ -105,6 +108,7 @@ impl StatementContext {
         if self.is_authenticated() && is_deferred {
             permit.needs = statements::needs(statement, &self.node().state())?;
             permit.target = statements::target(statement)?;
+            permit.intent = permit.target.as_ref().and_then(|target| intent::Declared::of(statement, target));
         }
         *self.permit.lock() = permit;
         if self.is_authenticated() && !is_deferred {
@@ -119,7 +123,8 @@ impl StatementContext {
             return Ok(());
         }
         let (event, target) = (statements::event(statement), statements::target(statement)?);
-        *self.permit.lock() = Permit { needs: Vec::new(), target, event };
+        let intent = target.as_ref().and_then(|target| intent::Declared::of(statement, target));
+        *self.permit.lock() = Permit { needs: Vec::new(), target, intent, event };
         self.authorize(statement, state)
     }
 
@@ -142,6 +147,7 @@ impl StatementContext {
         let needs =
             [Privilege::Insert, Privilege::Update, Privilege::Delete].map(|need| Need::Table(need, name.clone()));
         self.check(&needs, state)
+            .and_then(|()| self.check(&[Need::AllRows(name.clone(), "change events")], state))
             .inspect_err(|error| self.audit.record(&self.request, "cdc", &name.to_string(), Err(error)))
     }
 
@@ -175,7 +181,10 @@ impl StatementContext {
             }
             _ => return error,
         };
-        if self.check(&[Need::Table(Privilege::Select, table.clone())], &self.local_state()).is_err() {
+        let state = self.local_state();
+        if self.check(&[Need::Table(Privilege::Select, table.clone())], &state).is_err()
+            || self.access(&state).is_ok_and(|access| state.hides_part(&access, table))
+        {
             error.message = message;
         }
         error
@@ -189,12 +198,12 @@ impl StatementContext {
         let state = self.node().state();
         // A user who was dropped meanwhile may read nothing.
         let access = self.access(&state).ok();
-        if access.as_ref().is_some_and(|access| access.has_role(Role::Read)) {
+        if access.as_ref().is_some_and(|access| access.has_role(Role::Read) && !state.has_protection()) {
             return error;
         }
         let is_hidden = |name: &TableName| {
             error.may_quote_partition_key(&name.to_string())
-                && !access.as_ref().is_some_and(|access| access.holds(Privilege::Select, name))
+                && !access.as_ref().is_some_and(|access| access.holds(Privilege::Select, name) && !state.hides_part(access, name))
         };
         let partitioned = state.tables.values().filter(|table| !table.partition_spec.expressions.is_empty());
         let hidden = partitioned.map(|table| &table.name).find(|name| is_hidden(name));
@@ -211,10 +220,20 @@ impl StatementContext {
 
     /// Restricts the catalog of a session to what the user may see and read.
     pub(crate) fn guard(&self, session: &mut SessionState, state: &Arc<ClusterState>) -> Result<()> {
-        if self.is_authenticated() {
+        // An admin has no guard, but the views that an admin reads may.
+        if !self.request.settings.row_security() {
+            session.config_mut().set_extension(Arc::new(RowSecurityOff));
+        }
+        if self.is_authenticated() && !self.bypasses_policies {
             let access = self.access(state)?;
             if !access.has_role(Role::Admin) {
-                let target = self.permit.lock().target.clone();
+                let permit = self.permit.lock();
+                let target = permit.target.clone();
+                if let Some((declared, name)) = permit.intent.as_ref().zip(target.clone())
+                    && state.hides_part(&access, &name)
+                {
+                    session.config_mut().set_extension(Arc::new(declared.on(name, state)));
+                }
                 Guard::install(session, access, state, target);
             }
         }

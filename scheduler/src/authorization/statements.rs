@@ -7,7 +7,7 @@ use ancho_common::{
 };
 use ancho_control::state::{ClusterState, CommentTarget, ObjectChange, Privilege, TableName, is_internal_schema};
 use ancho_planner::catalog::{
-    DEFAULT_SCHEMA, SYSTEM_SCHEMA, guard::role_for_system_table, object_name, system, table_name,
+    DEFAULT_SCHEMA, ROWS_SCHEMA, SYSTEM_SCHEMA, guard::role_for_system_table, object_name, system, table_name,
 };
 use datafusion::{
     logical_expr::sqlparser::ast::{
@@ -68,6 +68,7 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::Function(statement) => of_function(statement, state),
         Statement::Grant(statement) => statement.needs(state)?,
         Statement::Role(statement) => statement.needs(),
+        Statement::Policy(statement) => vec![Need::Policies(statement.table.clone())],
         Statement::Workload(_) => vec![Need::Role(Role::Admin, workload_classes::NAME)],
         // `UserStatement::authorize` has their rules; here they stand only inside another statement.
         Statement::User(statement) => vec![Need::Role(Role::Admin, statement.name())],
@@ -105,7 +106,7 @@ pub(super) fn event(statement: &Statement) -> Option<&'static str> {
         Statement::CreateTable(_) | Statement::DropTable { .. } | Statement::AlterTable(_) | Statement::Catalog(_) => {
             Some(DDL)
         }
-        Statement::DiscardPending(_) | Statement::Function(_) => Some(DDL),
+        Statement::DiscardPending(_) | Statement::Function(_) | Statement::Policy(_) => Some(DDL),
         Statement::Snapshot(statement) => Some(if statement.is_ddl() { DDL } else { "snapshot" }),
         Statement::Grant(_) => Some("grant"),
         Statement::Role(statement) if matches!(**statement, RoleStatement::Owner(_)) => Some(DDL),
@@ -187,7 +188,11 @@ fn to_read(name: TableName) -> Need {
 
 /// To read all that a statement names, apart from the table that it writes. The planner's guard covers that one.
 fn reads(statement: &DfStatement, written: Option<&TableName>) -> Result<Vec<Need>> {
-    Ok(references(statement)?.into_iter().filter(|name| Some(name) != written).map(to_read).collect())
+    let names = references(statement)?;
+    // There, a subquery of a write would read the target by the rules of the write.
+    let with_row_ids = names.iter().filter(|name| name.schema == ROWS_SCHEMA);
+    let whole = Vec::from_iter(with_row_ids.map(|name| Need::AllRows(TableName::public(&name.table), "its row IDs")));
+    Ok(names.into_iter().filter(|name| Some(name) != written).map(to_read).chain(whole).collect())
 }
 
 fn statement_of(sql: Sql) -> DfStatement {
@@ -247,11 +252,13 @@ fn of_insert(statement: &DfStatement) -> Result<Vec<Need>> {
 }
 
 fn of_change(change: &Change) -> Result<Vec<Need>> {
+    let to_truncate = |name: TableName| [Need::Table(Privilege::Delete, name.clone()), Need::AllRows(name, "TRUNCATE")];
     if let Some(each) = change.truncations() {
-        return each.iter().map(|one| Ok(Need::Table(Privilege::Delete, one.table()?))).collect();
+        let names = each.iter().map(Change::table).collect::<Result<Vec<_>>>()?;
+        return Ok(names.into_iter().flat_map(to_truncate).collect());
     }
     let name = change.table()?;
-    let Some(sql) = change.statement() else { return Ok(vec![Need::Table(Privilege::Delete, name)]) };
+    let Some(sql) = change.statement() else { return Ok(to_truncate(name).into()) };
     let returns = |has_returning: bool| has_returning.then(|| Need::Read(name.clone()));
     let delete = || Need::Table(Privilege::Delete, name.clone());
     let write = |privilege, columns| Need::Write(privilege, name.clone(), columns);

@@ -30,6 +30,7 @@ impl UserStatement {
         let is_one = is_released || (verb == Verb::Explain && refuse_explain(sql).is_err());
         is_one.then(|| match Statement::parse(sql)? {
             Statement::User(statement) => Ok(statement),
+            Statement::Policy(_) => Err(Error::unsupported("this statement is about row policies")),
             Statement::Role(_) => Err(Error::unsupported("this statement is about roles")),
             _ => Err(other_kind()),
         })

@@ -72,7 +72,7 @@ pub(crate) struct Runner {
 
 impl Runner {
     fn key(&self, context: &RequestContext, text: &str) -> Option<Key> {
-        Key::of(self.engine.scope_of(context), context.settings.dialect(), text, None)
+        self.engine.key_for(context, text, None)
     }
 
     fn cached<T: Send + Sync + 'static>(

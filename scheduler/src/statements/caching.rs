@@ -8,7 +8,7 @@ use ancho_common::{error::Result, sql_text::Text};
 use ancho_control::state::ClusterState;
 use ancho_planner::{
     attempt::Attempt,
-    catalog::{postgres::with_origins, reads_outside_state, views},
+    catalog::{guard::reads_protected, postgres::with_origins, reads_outside_state, views},
     optimizer::hints::{DisabledRules, GENERIC_PLANS},
     reuse::{ReusablePlan, basis::Basis},
 };
@@ -85,7 +85,7 @@ impl StatementContext {
             return None;
         }
         let get = |values: Option<&RecordBatch>| {
-            self.plans.get::<QueryPlan>(Key::of(self.scope(), self.dialect(), call.sql, values)?)
+            self.plans.get::<QueryPlan>(self.key_for(&self.request, call.sql, values)?)
         };
         let query = get(call.parameters)
             .or_else(|| call.parameters.and_then(|_| get(None)).filter(|query| query.plan.is_open))
@@ -120,7 +120,7 @@ impl StatementContext {
         }
         let wanted = with_unused(parameter_schema(&plan)?, call.sql.placeholders());
         let reusable = |plan: &LogicalPlan, values: Option<&RecordBatch>| {
-            Key::of(self.scope(), self.dialect(), call.sql, values)
+            self.key_for(&self.request, call.sql, values)
                 .and_then(|_| ReusablePlan::of(attempt.session(), state, statement, plan))
         };
         let binds_late = !wanted.fields().is_empty() && !is_planned_for_values(statement, call.sql);
@@ -154,11 +154,11 @@ impl StatementContext {
             schema,
             wanted,
             is_open,
-            key: Key::of(self.scope(), self.dialect(), call.sql, values),
+            key: self.key_for(&self.request, call.sql, values),
         };
         let query = Arc::new(Entry { basis, notices: self.request.notices.all(), plan });
         // An outdated entry for these values would be found first, and nothing replaces it if the new plan is generic.
-        if let Some(key) = call.parameters.and_then(|row| Key::of(self.scope(), self.dialect(), call.sql, Some(row))) {
+        if let Some(key) = call.parameters.and_then(|row| self.key_for(&self.request, call.sql, Some(row))) {
             self.plans.take::<QueryPlan>(key);
         }
         self.cache(&query);
@@ -171,7 +171,7 @@ impl StatementContext {
         let Some((open, row)) = query.plan.to_bind(call) else { return Ok(Arc::clone(query)) };
         let bound = Box::new(open.bound(row).await?);
         let (schema, wanted) = (bound.announced(attempt.session())?, Arc::clone(&query.plan.wanted));
-        let key = Key::of(self.scope(), self.dialect(), call.sql, Some(row));
+        let key = self.key_for(&self.request, call.sql, Some(row));
         let plan = QueryPlan { logical: Logical::Reusable(bound), schema, wanted, is_open: false, key };
         let query = Arc::new(Entry { basis: Arc::clone(&query.basis), notices: query.notices.clone(), plan });
         self.cache(&query);
@@ -184,17 +184,17 @@ impl StatementContext {
         let Some(store) = self.results.with(self.node().state().results_cache()) else { return Lookup::Run(None) };
         let cacheable = match &query.plan.logical {
             // A transaction sees its own writes, and its scans record what it has read.
-            Logical::Reusable(plan) if self.transaction().is_none() => {
-                Key::of(self.scope(), self.dialect(), call.sql, call.parameters).map(|key| (key, &**plan))
+            Logical::Reusable(plan) if self.transaction().is_none() && !self.bypasses_policies => {
+                self.key_for(&self.request, call.sql, call.parameters).map(|key| (key, &**plan))
             }
             _ => None,
         };
         store.look_up(&self.request, state, cacheable, &query.plan.schema)
     }
 
-    /// Plans over uncommitted DDL are neither cached nor looked up.
+    /// Plans over uncommitted DDL, or without the user's policies, are neither cached nor looked up.
     pub(super) fn sees_own_definitions(&self) -> bool {
-        self.transaction().is_some_and(|transaction| transaction.is_defining())
+        self.bypasses_policies || self.transaction().is_some_and(|transaction| transaction.is_defining())
     }
 
     /// Caches a reusable query with the size that it has now.
@@ -211,6 +211,8 @@ impl StatementContext {
     pub(super) fn keep_announced(&self, attempt: &Attempt, query: &Query) {
         if let (Logical::Once(plan), Some(key), None) = (&query.plan.logical, &query.plan.key, self.transaction())
             && !reads_outside_state(plan)
+            // Only the attempt that bound it has its mark.
+            && !reads_protected(attempt.session())
             && !views::are_large(attempt.session())
         {
             let entry =
@@ -221,7 +223,7 @@ impl StatementContext {
 
     /// That query, once. The caller has authorized its text.
     pub(super) fn take_announced(&self, call: Call<'_>) -> Option<Query> {
-        let key = Key::of(self.scope(), self.dialect(), call.sql, call.parameters)
+        let key = self.key_for(&self.request, call.sql, call.parameters)
             .filter(|_| self.transaction().is_none())?;
         Some(Arc::clone(&self.plans.take::<Announced>(key)?.plan.0))
     }

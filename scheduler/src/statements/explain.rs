@@ -88,7 +88,7 @@ pub(super) async fn logical(
         }
         Statement::Change(change) => {
             let table = existing(state, &change.table()?)?;
-            match change.plan(&table)? {
+            match change.plan_in(attempt, &table)? {
                 Planned::Clear => return Ok(None),
                 Planned::Changes(form, query) => {
                     let plan = change.bind(attempt, query, parameters).await?;

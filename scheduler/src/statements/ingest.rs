@@ -79,6 +79,7 @@ impl StatementContext {
         });
         let (state, table, attempt) = ready.await?;
         check_layout(&table, &layout)?;
+        self.row_policy(&attempt, &table, WriteKind::Append)?;
         if table.writes() == Writes::Through {
             return Box::pin(self.ingest_through(&table, ingest.rows, caller)).await;
         }
@@ -95,7 +96,7 @@ impl StatementContext {
         caller: &Caller,
     ) -> Result<u64> {
         let log = self.transaction().and_then(|transaction| transaction.log());
-        let writer = self.writer().with_log(log).with_draws(draws);
+        let writer = self.writer().with_log(log).with_draws(draws).with_policy(self.ingestion_policy(state, table)?);
         let Some(transaction) = self.transaction() else {
             return writer.ingest(state, table, rows, WriteKind::Append, caller).await;
         };

@@ -26,6 +26,7 @@ pub(crate) mod materialized;
 mod names;
 mod partition_by;
 mod parts;
+pub(crate) mod policies;
 mod positions;
 pub(crate) mod prepare;
 mod query;

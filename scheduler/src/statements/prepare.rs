@@ -103,7 +103,7 @@ impl StatementContext {
                     let targets = table.schema.0.fields().to_vec();
                     attempt = attempt.with_extension(Arc::new(Sought { targets, ..sought.clone() }));
                 }
-                match change.plan(&table)? {
+                match change.plan_in(&attempt, &table)? {
                     dml::Planned::Clear => (Arc::clone(&none), none),
                     dml::Planned::Changes(form, query) => {
                         let rows = change.bind(&attempt, query, None).await?;
@@ -122,6 +122,7 @@ impl StatementContext {
             }
             Statement::Copy(_)
             | Statement::Catalog(_)
+            | Statement::Policy(_)
             | Statement::DropTable { .. }
             | Statement::Kill(_)
             | Statement::Lock(_)

@@ -54,7 +54,7 @@ impl StatementContext {
             return None;
         }
         let shape = FilterShape::of(call.sql)?;
-        let key = Key::of(self.scope(), self.dialect(), &shape.key, None)?;
+        let key = self.key_for(&self.request, &shape.key, None)?;
         Some((shape, key))
     }
 

@@ -87,7 +87,9 @@ impl SnapshotStatement {
     pub(crate) fn needs(&self, of_drop: fn(&CatalogStatement) -> Result<Vec<Need>>) -> Result<Vec<Need>> {
         match &self.0 {
             // Snapshots are filed under a table's name, and include those of former tables of that name.
-            Kind::Snapshot(ask, _) => Ok(vec![Need::Role(Role::Write, ask.name())]),
+            Kind::Snapshot(ask, table) => {
+                Ok(vec![Need::Role(Role::Write, ask.name()), Need::AllRows(object_name(table)?, ask.name())])
+            }
             Kind::Undo(statement) => statement.needs(of_drop),
         }
     }

@@ -85,6 +85,9 @@ pub enum Statement {
     /// `CREATE` and `DROP FUNCTION`.
     #[doc(hidden)]
     Function(Box<FunctionStatement>),
+    /// About row policies.
+    #[doc(hidden)]
+    Policy(Box<super::policies::PolicyStatement>),
     /// `ALTER TABLE`.
     AlterTable(Box<AlterTable>),
     /// `CREATE`, `PIN` and `UNPIN SNAPSHOT`; `RESTORE`, `UNDROP`, `PURGE` and their retention.
@@ -139,6 +142,8 @@ impl Statement {
             return Ok(statement);
         }
         match text.verb() {
+            Verb::CreatePolicy | Verb::AlterPolicy | Verb::DropPolicy => super::policies::parse::statement(text, names),
+            Verb::Alter if super::policies::parse::is_switch(text) => super::policies::parse::statement(text, names),
             Verb::Vacuum => super::vacuum::parse(text, names),
             Verb::CreateClass => whole(text, classes::create).map(Self::Workload),
             Verb::AlterClass => whole(text, classes::alter).map(Self::Workload),
@@ -374,6 +379,7 @@ impl Statement {
             | Self::AlterTable(_)
             | Self::Grant(_)
             | Self::Role(_)
+            | Self::Policy(_)
             | Self::Workload(_)
             | Self::Function(_)
             | Self::Snapshot(_) => StatementKind::Update,

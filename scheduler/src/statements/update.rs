@@ -5,7 +5,7 @@ use std::sync::{
 };
 
 use ancho_common::{
-    error::{Error, ErrorKind, Result},
+    error::{Condition, Error, ErrorKind, Result},
     ids::TableId,
     plan::changes::WriteForm,
     release::ClusterVersion,
@@ -133,6 +133,10 @@ impl StatementContext {
                 }
                 Box::pin(self.at_once(statement.name(), run)).await
             }
+            Statement::Policy(statement) => {
+                let run = async |engine: Self| statement.run(&engine, caller).await;
+                self.undoable(statement.name(), run).await
+            }
             Statement::Role(statement) => {
                 let run = async |engine: Self| statement.run(&engine, parameters, caller).await;
                 self.undoable(statement.name(), run).await
@@ -174,7 +178,12 @@ impl StatementContext {
         self.statement_attempts(caller, |state, attempt| async move {
             let write =
                 caller.unless_gone(dml::insert::plan(&attempt, &state, statement, parameters, true).boxed()).await?;
-            self.run_write(&attempt, &state, write, parameters, caller).await
+            let conflict = dml::insert::hidden_conflict(&attempt, statement, &write.table)?;
+            let written = self.run_write(&attempt, &state, write, parameters, caller).await;
+            written.map_err(|failure| match conflict {
+                Some(error) if failure.error.condition == Some(Condition::DuplicateKey) => error.into(),
+                _ => failure,
+            })
         })
         .await
     }
@@ -193,7 +202,7 @@ impl StatementContext {
         let has_lost = &AtomicBool::new(false);
         self.statement_attempts(caller, |state, attempt| async move {
             let table = writable(&state, &change.table()?)?;
-            let planned = match change.plan(&table)? {
+            let planned = match change.plan_in(&attempt, &table)? {
                 // Others may add rows meanwhile, and those stay.
                 dml::Planned::Clear if self.transaction().is_some() => {
                     dml::Planned::Changes(WriteForm::Deletes, dml::every_row(&table)?)

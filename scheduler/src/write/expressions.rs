@@ -65,7 +65,7 @@ pub(crate) async fn plan_over(
     Box::pin(plan_reading(session, query, rows, parameters)).await
 }
 
-async fn plan_reading(
+pub(super) async fn plan_reading(
     session: &SessionState,
     query: Box<Query>,
     rows: Arc<dyn TableProvider>,

@@ -31,6 +31,7 @@ pub(crate) mod open_work;
 pub mod optimize;
 pub(crate) mod outbox;
 mod owners;
+pub(crate) mod policies;
 pub(crate) mod progress;
 mod protect;
 pub(crate) mod pushes;
@@ -197,6 +198,8 @@ pub struct Writer {
     has_unique_keys: bool,
     /// The parameters whose constraints and identities apply, in place of the table's.
     rules: Option<Arc<BTreeMap<String, String>>>,
+    /// What each new row must pass.
+    policy: Option<Arc<policies::RowPolicy>>,
     commit_queue: Arc<CommitQueue>,
     in_progress: Arc<abandoned::InProgress>,
     claims: Arc<claims::Claims>,
@@ -231,6 +234,7 @@ impl Writer {
             renews_checkpoints: false,
             has_unique_keys: false,
             rules: None,
+            policy: None,
             commit_queue: Arc::default(),
             in_progress: Arc::default(),
             claims: Arc::default(),

@@ -115,7 +115,7 @@ impl Writer {
             let is_guarded = target.form != WriteForm::Deletes
                 && guard.as_ref().is_some_and(|guard| !guard.can_delegate(&sending.schema, version));
             // Rows that are returned are in this scheduler already.
-            let passes_here = from_here || is_guarded || caller.returned().is_some();
+            let passes_here = from_here || is_guarded || caller.returned().is_some() || self.policy.is_some();
             let rows = match literal::rows(attempt.session(), &input, &target) {
                 Some(rows) => Some(stream_of(rows)),
                 None if passes_here => {
@@ -189,7 +189,7 @@ impl Writer {
         let (staged, newest) = (Staged::new(self, &target), self.newest_partition(table.id));
         let routing = async {
             let mut rows = rows;
-            if pays_off(&self.node.state(), (table, kind), (&fitting, &rows.schema()), guard.as_ref()) {
+            if self.policy.is_none() && pays_off(&self.node.state(), (table, kind), (&fitting, &rows.schema()), guard.as_ref()) {
                 let first = caller.unless_gone(Chunk::read(&mut rows)).await?;
                 if !first.is_last {
                     let checks = guard.as_ref().map(|guard| guard.checks.clone()).unwrap_or_default();
@@ -289,8 +289,8 @@ impl Writer {
         caller: &Caller,
     ) -> Result<Routed> {
         let goes_ahead = delivery.ahead || !self.owners_prepare();
-        // Each batch draws its identity values through the log.
-        if guard.as_ref().is_some_and(|guard| guard.generator.is_some()) {
+        // Each batch draws its identity values through the log, and is checked by a query.
+        if self.policy.is_some() || guard.as_ref().is_some_and(|guard| guard.generator.is_some()) {
             rows = always_concatenated(rows);
         }
         let routed = async {
@@ -303,11 +303,14 @@ impl Writer {
                 let changes = target.form.split(&batch)?;
                 if let Some(added) = changes.added {
                     let mut added = fitting.fit(&added)?;
+                    if let Some((generator, computed)) = guard.as_ref().and_then(|guard| guard.generator.as_ref()) {
+                        let completed = generator.complete(&added).await?;
+                        added = computed.fit(&completed)?;
+                    }
+                    if let Some(policy) = &self.policy {
+                        policy.verify(target.form, &batch, &added).await?;
+                    }
                     if let Some(guard) = guard.as_mut() {
-                        if let Some((generator, computed)) = &guard.generator {
-                            let completed = generator.complete(&added).await?;
-                            added = computed.fit(&completed)?;
-                        }
                         guard.admit(&added)?;
                         guard.entries.iter_mut().try_for_each(|entries| entries.add(&added, false))?;
                     }

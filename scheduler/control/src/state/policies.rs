@@ -15,7 +15,7 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Access, ClusterState, ColumnSummary, Outcome, Partitions, Privilege, TableName, apply::Applied, functions::Bindings, undo::DroppedTable,
+    Access, ClusterState, ColumnSummary, Outcome, Partitions, Privilege, TableName, apply::Applied, functions::{Bindings, Signature, bound_function}, undo::DroppedTable,
 };
 
 /// Most policies of a cluster, and of one table.
@@ -279,6 +279,22 @@ impl ClusterState {
     pub fn policies(&self) -> impl Iterator<Item = (&TableName, &String, &Policy)> {
         self.all_row_security()
             .flat_map(|(table, security)| security.policies.iter().map(move |(name, policy)| (table, name, policy)))
+    }
+
+    /// Those that call a function, also through others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn policies_calling(&self, function: &Signature) -> Vec<(&TableName, &String, &Policy)> {
+        let calls = |condition: &RowCondition| {
+            let (mut open, mut seen) = (vec![&condition.bindings], BTreeSet::new());
+            while let Some(bindings) = open.pop() {
+                let called = bindings.iter().filter_map(|(key, schema)| bound_function(key, schema));
+                let new = called.filter(|own| seen.insert(own.clone()));
+                open.extend(new.filter_map(|own| Some(&self.function(&own)?.bindings)));
+            }
+            seen.contains(function)
+        };
+        self.policies().filter(|(.., policy)| policy.conditions().any(calls)).collect()
     }
 
     /// The settings that policies read, in lower case.

@@ -152,13 +152,6 @@ impl Attempt {
         self.progress.as_ref()
     }
 
-    /// Another handle of the same attempt, for queries that run beside its own.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn beside(&self) -> Self {
-        Self::new(self.session.clone(), self.running.clone())
-    }
-
     /// The same attempt, for `EXPLAIN ANALYZE`.
     ///
     /// # Errors

@@ -105,16 +105,10 @@ pub struct Guard {
     reader: Access,
     /// `row_security` is off, so a statement fails where a policy would apply.
     is_off: bool,
-    /// Shared with the guards of views.
-    statement: Arc<Mutex<Marks>>,
-}
-
-/// What a guard learns of its statement.
-#[derive(Debug, Default)]
-struct Marks {
-    /// The protected tables whose rules are in the plan.
-    applied: BTreeSet<TableName>,
-    intent: Option<Intent>,
+    /// What the statement does with its target.
+    intent: Option<Arc<Intent>>,
+    /// The mark: the protected tables whose rules are in the statement's plans. The guards of its views share it.
+    applied: Arc<Mutex<BTreeSet<TableName>>>,
 }
 
 /// In a session whose `row_security` is off.
@@ -122,39 +116,17 @@ struct Marks {
 #[derive(Debug)]
 pub struct RowSecurityOff;
 
-/// Tells the session's guard what a write does with its target, before its query is bound.
-///
-/// # Errors
-/// `PermissionDenied` if the statement reads a column that the user may not.
-#[doc(hidden)]
-pub fn declare(session: &SessionState, intent: Intent) -> CommonResult<()> {
-    let Some(guard) = session.config().get_extension::<Guard>() else { return Ok(()) };
-    if guard.access.holds_on_any_column(Privilege::Select, &intent.table) {
-        let require = |column: &String| guard.access.require_column(Privilege::Select, &intent.table, column);
-        intent.reads.iter().try_for_each(require)?;
-    }
-    guard.statement.lock().intent = Some(intent);
-    Ok(())
-}
-
-/// Whether policies or column grants hide a part of a table from the session's user.
-#[doc(hidden)]
-#[must_use]
-pub fn hides_part(session: &SessionState, name: &TableName) -> bool {
-    session.config().get_extension::<Guard>().is_some_and(|guard| guard.state.hides_part(&guard.access, name))
-}
-
-/// Whether the session's statement reads such a table, so that counts of its rows must not be shown.
+/// Whether the session's statement reads a table that its user may read only in part.
 #[doc(hidden)]
 #[must_use]
 pub fn reads_protected(session: &SessionState) -> bool {
     session.config().get_extension::<Guard>().is_some_and(|guard| {
-        guard.statement.lock().applied.iter().any(|name| guard.state.hides_part(&guard.access, name))
+        guard.applied.lock().iter().any(|name| guard.state.hides_part(&guard.access, name))
     })
 }
 
 impl Guard {
-    /// Puts a guard between a session and its catalog.
+    /// Puts a guard between a session and its catalog. The session has its [`Intent`] and [`RowSecurityOff`] by then.
     pub fn install(session: &mut SessionState, access: Access, state: &Arc<ClusterState>, target: Option<TableName>) {
         if let Some(catalog) = session.catalog_list().catalog(CATALOG) {
             Self::new(session, catalog, access, state, target).apply(session);
@@ -170,7 +142,8 @@ impl Guard {
     ) -> Self {
         let (reader, state) = (access.clone(), Arc::clone(state));
         let is_off = session.config().get_extension::<RowSecurityOff>().is_some();
-        Self { catalog, access, state, target, in_view: false, reader, is_off, statement: Arc::default() }
+        let intent = session.config().get_extension::<Intent>();
+        Self { catalog, access, state, target, in_view: false, reader, is_off, intent, applied: Arc::default() }
     }
 
     /// The session's guard, unless no table has row security.
@@ -186,14 +159,14 @@ impl Guard {
         self.state.restriction(&self.reader, name)
     }
 
-    pub(super) fn intent_for(&self, name: &TableName) -> Option<Intent> {
-        self.statement.lock().intent.clone().filter(|intent| intent.table == *name && !self.in_view)
+    pub(super) fn intent_for(&self, name: &TableName) -> Option<&Intent> {
+        self.intent.as_deref().filter(|intent| intent.table == *name && !self.in_view)
     }
 
     /// Notes that the rules of these tables are in the session's plan.
     pub(crate) fn mark(session: &dyn Session, names: impl IntoIterator<Item = TableName>) {
         if let Some(guard) = session.config().get_extension::<Self>().filter(|guard| guard.state.has_protection()) {
-            guard.statement.lock().applied.extend(names);
+            guard.applied.lock().extend(names);
         }
     }
 
@@ -207,7 +180,7 @@ impl Guard {
             if let Ok(provider) = source_as_provider(&scan.source)
                 && let Some(table) = stored_table(provider.as_ref())
                 && guard.state.hides_part(&guard.access, &table.name)
-                && !guard.statement.lock().applied.contains(&table.name)
+                && !guard.applied.lock().contains(&table.name)
             {
                 unmarked = Some(table.name.to_string());
             }
@@ -219,14 +192,14 @@ impl Guard {
     fn protected(&self, name: &TableName, table: Arc<dyn TableProvider>, is_target: bool) -> Arc<dyn TableProvider> {
         if !self.state.hides_part(&self.reader, name) {
             if self.in_view {
-                self.statement.lock().applied.insert(name.clone());
+                self.applied.lock().insert(name.clone());
             }
             return table;
         }
         let intent = self.intent_for(name).filter(|_| is_target);
         let rules = match self.restriction(name) {
             Some(_) if self.is_off => Err(policies::switched_off(name)),
-            _ => policies::of_table((&self.state, &self.reader), (name, &table.schema()), intent.as_ref()),
+            _ => policies::of_table((&self.state, &self.reader), (name, &table.schema()), intent),
         };
         Arc::new(Protected::new(table, policies::reference(name), rules))
     }

@@ -35,10 +35,8 @@ pub enum Action {
     Update,
     Delete,
     Merge,
-    /// It uses only keys or row IDs, of all rows: `ON CONFLICT DO NOTHING`, and the `TRUNCATE` of an owner.
+    /// It uses at most the keys or IDs of rows, but of all: an `INSERT` that updates none, or the `TRUNCATE` of an owner.
     Probe,
-    /// It reads none.
-    Insert,
 }
 
 /// What a write says of its target before it is bound. Its query also has the columns that it only carries along.
@@ -46,8 +44,10 @@ pub enum Action {
 pub struct Intent {
     pub table: TableName,
     pub action: Action,
-    /// The columns that the statement itself reads. With any, the policies for `SELECT` apply too.
-    pub reads: BTreeSet<String>,
+    /// The statement itself reads a column, so the policies for `SELECT` apply too.
+    pub reads: bool,
+    /// The columns that a plain `UPDATE` may change.
+    pub changed: Option<BTreeSet<String>>,
 }
 
 /// The text of a condition, with today's names.
@@ -130,9 +130,9 @@ pub(super) fn of_table(
     if let Some(security) = state.restriction(access, name) {
         let applied = Applied { security, access };
         let stored = |command, reads| applied.conditions(command, Judged::Stored, reads);
-        let reads = intent.is_some_and(|intent| !intent.reads.is_empty());
+        let reads = intent.is_some_and(|intent| intent.reads);
         all = rules(&match intent.map(|intent| intent.action) {
-            None | Some(Action::Merge | Action::Insert) => stored(PolicyCommand::Select, false),
+            None | Some(Action::Merge) => stored(PolicyCommand::Select, false),
             Some(Action::Update) => stored(PolicyCommand::Update, reads),
             Some(Action::Delete) => stored(PolicyCommand::Delete, reads),
             Some(Action::Probe) => Vec::new(),
@@ -143,7 +143,7 @@ pub(super) fn of_table(
             }
         }
     }
-    // A write has checked the columns that it reads when it declared its intent.
+    // Authorization has checked the columns that a write reads of its target.
     if intent.is_none() && access.holds_on_any_column(Privilege::Select, name) {
         for column in columns.fields().iter().map(|field| field.name()) {
             let denial = access.require_column(Privilege::Select, name, column).err();
@@ -209,6 +209,7 @@ pub struct WriteRules {
     access: Access,
     /// The statement reads columns of the table, so new rows must be visible too.
     reads: bool,
+    checks_rows: bool,
 }
 
 impl WriteRules {
@@ -220,17 +221,27 @@ impl WriteRules {
         let Some(guard) = Guard::with_policies(session) else { return Ok(None) };
         let Some(security) = guard.restriction(name).cloned() else { return Ok(None) };
         guard.check_row_security(name)?;
-        let reads = guard.intent_for(name).is_some_and(|intent| !intent.reads.is_empty());
-        Ok(Some(Self { name: name.clone(), security, access: guard.reader().clone(), reads }))
+        let intent = guard.intent_for(name);
+        let reads = intent.is_some_and(|intent| intent.reads);
+        let rules = Self { name: name.clone(), security, access: guard.reader().clone(), reads, checks_rows: true };
+        let is_safe = intent.is_some_and(|intent| {
+            intent.action == Action::Delete || intent.changed.as_ref().is_some_and(|own| rules.pass_update_of(own))
+        });
+        Ok(Some(Self { checks_rows: !is_safe, ..rules }))
+    }
+
+    /// False if the statement can make no row that fails.
+    #[must_use]
+    pub fn checks_rows(&self) -> bool {
+        self.checks_rows
     }
 
     fn conditions(&self, command: PolicyCommand, rows: Judged) -> Vec<Vec<&RowCondition>> {
         Applied { security: &self.security, access: &self.access }.conditions(command, rows, self.reads)
     }
 
-    /// Whether a row that an `UPDATE` has found still passes, as long as only other columns than `changed` stay the same.
-    #[must_use]
-    pub fn pass_update_of(&self, changed: &BTreeSet<String>) -> bool {
+    /// Whether a row that an `UPDATE` has found still passes, whatever values these columns get.
+    fn pass_update_of(&self, changed: &BTreeSet<String>) -> bool {
         let (found, checked) = (
             self.conditions(PolicyCommand::Update, Judged::Stored),
             self.conditions(PolicyCommand::Update, Judged::New),

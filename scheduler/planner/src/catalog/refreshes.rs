@@ -29,7 +29,7 @@ pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
     });
     let failures = all.iter().map(|row| match row.end {
         Some(RefreshEnd::Failed { kind, message, .. }) => {
-            Some((kind.code(), shown_cause(access, &TableName::of_dataset(row.dataset), message)))
+            Some((kind.code(), shown_cause((state, access), &TableName::of_dataset(row.dataset), message)))
         }
         _ => None,
     });

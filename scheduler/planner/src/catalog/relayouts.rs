@@ -12,7 +12,7 @@ pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
     let total =
         numbers(&all, |(table, job)| if job.phase == RelayoutPhase::Done { job.rows_copied } else { table.rows() });
     let causes =
-        optional_texts(&all, |(table, job)| Some(shown_cause(access, &table.name, &job.error.as_ref()?.message)));
+        optional_texts(&all, |(table, job)| Some(shown_cause((state, access), &table.name, &job.error.as_ref()?.message)));
     vec![
         ("table_name", texts(&all, |(table, _)| table.name.to_string())),
         ("partition_by", texts(&all, |(_, job)| job.spec.expressions.join(", "))),

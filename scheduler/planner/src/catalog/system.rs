@@ -173,7 +173,7 @@ fn partitions(state: &ClusterState, access: &Access) -> Result<Columns> {
             let owners: Vec<&str> = p.owners.iter().map(|o| o.0.as_str()).collect();
             let served = state.serving_owner(p).map_or("unassigned", |_| "served");
             let key = shows_keys.then(|| partitioner.describe(&p.key));
-            let reason = hindrance(state, p).map(|cause| shown_cause(access, &table.name, &cause).to_owned());
+            let reason = hindrance(state, p).map(|cause| shown_cause((state, access), &table.name, &cause).to_owned());
             rows.push((table.name.to_string(), p, key, owners.join(","), served.to_owned(), reason));
         }
     }

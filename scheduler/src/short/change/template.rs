@@ -10,7 +10,7 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_frontend::request::RequestContext;
 use ancho_planner::{
-    attempt::Attempt, catalog::federation::writable, lookup::ChangePlan, options::PlanOptions, reuse::basis::Basis,
+    attempt::Attempt, catalog::{federation::writable, policies::WriteRules}, lookup::ChangePlan, options::PlanOptions, reuse::basis::Basis,
 };
 use ancho_sql::{dialect::assign_columns, logical::result_types::may_change, passes::of_query};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, SchemaRef};
@@ -95,6 +95,9 @@ async fn plan(
     given: Parameters,
     needs: Vec<Need>,
 ) -> Option<Template> {
+    if WriteRules::of(attempt.session(), &table.name).ok()?.is_some_and(|rules| rules.checks_rows()) {
+        return None;
+    }
     let Planned::Changes(form, query) = change.plan(table).ok()? else { return None };
     let statement = of_query(query).ok()?;
     let query = attempt.logical(statement, None).await.ok()?;

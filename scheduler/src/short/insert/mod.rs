@@ -18,7 +18,7 @@ use ancho_frontend::{
     service::{PreparedStatement, StatementKind},
     split::encoded_bytes,
 };
-use ancho_planner::{catalog::federation::writable, options::PlanOptions, reuse::basis::Basis};
+use ancho_planner::{catalog::{federation::writable, policies::WriteRules}, options::PlanOptions, reuse::basis::Basis};
 use arrow::{
     array::{ArrayRef, RecordBatch},
     datatypes::Schema,
@@ -162,7 +162,9 @@ async fn planned(
     let needs = StatementContext::needs_of(&statement, state)?;
     let has_constraints = write.table.generates() || !write.table.constraints()?.named.is_empty();
     let replaces = !engine.dialect().is_postgresql() && replaces_unique_values(&write.table)?;
-    let rows = if replaces { None } else { RowTemplate::of(attempt.session(), &write) };
+    // A group commit checks no policy.
+    let is_restricted = WriteRules::of(attempt.session(), &write.table.name)?.is_some();
+    let rows = if replaces || is_restricted { None } else { RowTemplate::of(attempt.session(), &write) };
     Ok(known(vec![write.table.name.clone()], rows.map(|rows| Template { rows, needs, has_constraints })))
 }
 

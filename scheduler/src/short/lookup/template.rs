@@ -130,7 +130,7 @@ async fn examine(
         return None;
     }
     let basis = Basis::of(state, engine.scope(), named)?;
-    let table = match basis.tables(state)[..] {
+    let table = match basis.own_tables(state)[..] {
         [] => None,
         [table] if kind == Kind::Lookup && has_keys(table) => Some(table),
         [table] if kind == Kind::Aggregate && has_aggregates(table) && given.count == 0 => Some(table),

@@ -73,6 +73,7 @@ impl StatementContext {
             let attempt = draws.lend(attempt);
             let table = writable(&state, name)?;
             checked(listed, |name| name.span, |some| targets(&table, &Vec::from_iter(some.iter().map(folded))))?;
+            self.row_policy(&attempt, &table, WriteKind::Append)?;
             let definition = (table.id, table.schema_version);
             // A retry inspects the files again only if the table was altered by then.
             let known = planned.lock().clone().filter(|(planned_for, _)| *planned_for == definition);

@@ -10,7 +10,7 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_planner::{
     attempt::Attempt,
-    catalog::{federation::writable, object_name},
+    catalog::{federation::writable, object_name, policies::WriteRules},
     refusal::PlanResult,
 };
 use ancho_sql::{logical::result_types, parse::parse_query};
@@ -134,6 +134,20 @@ pub(crate) fn table(statement: &DfStatement) -> Option<TableName> {
     let DfStatement::Statement(sql) = statement else { return None };
     let Sql::Insert(Insert { table: TableObject::TableName(name), .. }) = sql.as_ref() else { return None };
     object_name(name).ok()
+}
+
+/// What a repeated key means if policies restrict an upsert: its join has not found the row that the user may not update.
+pub(crate) fn hidden_conflict(attempt: &Attempt, statement: &DfStatement, table: &Table) -> Result<Option<Error>> {
+    let DfStatement::Statement(sql) = statement else { return Ok(None) };
+    if !matches!(sql.as_ref(), Sql::Insert(insert) if updates_rows(insert))
+        || WriteRules::of(attempt.session(), &table.name)?.is_none()
+        // With a further key, the duplicate may be in that one.
+        || table.constraints()?.unique().count() + usize::from(!table.primary_key.is_empty()) > 1
+    {
+        return Ok(None);
+    }
+    let text = format!("new row violates row-level security policy (USING expression) for table \"{}\"", table.name);
+    Ok(Some(Error::permission_denied(text)))
 }
 
 /// What an `INSERT` writes. If it `runs`, planning may already compute its list of values.

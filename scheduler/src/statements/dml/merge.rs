@@ -5,6 +5,7 @@ use ancho_common::{
     plan::{changes::NEW_COLUMN, row_ids},
 };
 use ancho_control::state::Table;
+use ancho_planner::catalog::policies::{MAY_DELETE, MAY_UPDATE};
 use ancho_sql::parse::spellings::NOTHING;
 use arrow::datatypes::DataType;
 use datafusion::logical_expr::sqlparser::ast::{
@@ -54,8 +55,8 @@ pub(super) fn check(merge: &Merge) -> Result<()> {
 }
 
 /// The changes as a query: for each row of the join that a clause applies to, the new row, the name of the old one, and
-/// whether there is a new one.
-pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
+/// whether there is a new one. A target that `has_policies` says of each row whether it may be updated or deleted.
+pub(super) fn query(merge: &Merge, table: &Table, has_policies: bool) -> Result<Box<Query>> {
     let target = Target::of(&merge.table, table)?;
     let merge = &super::merge_scope::resolved(merge, &target.alias, table);
     let mut splices = Splices::default();
@@ -80,7 +81,18 @@ pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
     }
     let names = row_ids::fields().iter().map(|field| target.named(field.name()).to_string());
     columns.extend(names.zip(row_ids::fields()).map(|(name, field)| format!("{name} AS {}", quoted(field.name()))));
-    let new = case(clauses.iter().map(|c| (c.condition(&target), c.adds.to_string())), "FALSE");
+    let adds = |(c, written): (&Clause, &MergeClause)| {
+        let is_checked = has_policies && !does_nothing(&written.action);
+        let name = table.name.to_string().replace('\'', "''");
+        let allowed = |column| format!("ancho_row_security({}, '{name}')", target.named(column));
+        let adds = match written.action {
+            MergeAction::Update(_) if is_checked => allowed(MAY_UPDATE),
+            MergeAction::Delete { .. } if is_checked => format!("NOT {}", allowed(MAY_DELETE)),
+            _ => c.adds.to_string(),
+        };
+        (c.condition(&target), adds)
+    };
+    let new = case(clauses.iter().zip(&merge.clauses).map(adds), "FALSE");
     columns.push(format!("{new} AS {}", quoted(NEW_COLUMN)));
     let kept: Vec<String> = columns_of(table).iter().map(|name| quoted(name).to_string()).collect();
     let text = format!(

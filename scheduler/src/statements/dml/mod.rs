@@ -33,7 +33,10 @@ use ancho_common::{
     tree::Tree,
 };
 use ancho_control::state::{Table, TableName};
-use ancho_planner::catalog::{CATALOG, object_name, rows_schema};
+use ancho_planner::{
+    attempt::Attempt,
+    catalog::{CATALOG, object_name, policies::WriteRules, rows_schema},
+};
 use ancho_sql::parse::parse_query;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
@@ -125,6 +128,22 @@ impl Change {
         matches!(self.form, Form::Truncate { .. } | Form::Delete(_))
     }
 
+    /// Whether it is a `DELETE` that policies keep from some rows.
+    fn spares_hidden(&self, attempt: &Attempt, table: &Table) -> Result<bool> {
+        Ok(matches!(self.form, Form::Delete(_)) && WriteRules::of(attempt.session(), &table.name)?.is_some())
+    }
+
+    /// As [`Self::plan`], for the user of an attempt.
+    pub(crate) fn plan_in(&self, attempt: &Attempt, table: &Table) -> Result<Planned> {
+        let is_restricted = matches!(self.form, Form::Merge(_)) && WriteRules::of(attempt.session(), &table.name)?.is_some();
+        match self.planned(table, is_restricted)? {
+            Planned::Clear if self.spares_hidden(attempt, table)? => {
+                Ok(Planned::Changes(WriteForm::Deletes, every_row(table)?))
+            }
+            planned => Ok(planned),
+        }
+    }
+
     /// Whether it is `TRUNCATE … RESTART IDENTITY`.
     pub(crate) fn restarts_identity(&self) -> bool {
         matches!(self.form, Form::Truncate { restarts_identity: true, .. })
@@ -148,11 +167,15 @@ impl Change {
     /// # Errors
     /// `Invalid` for columns that do not exist or are set twice; `Unsupported`, naming the clause.
     pub fn plan(&self, table: &Table) -> Result<Planned> {
+        self.planned(table, false)
+    }
+
+    fn planned(&self, table: &Table, has_policies: bool) -> Result<Planned> {
         let planned = match &self.form {
             Form::Truncate { .. } => Planned::Clear,
             Form::Delete(delete) => planned_delete(delete, table)?,
             Form::Update(update) => planned_update(update, table)?,
-            Form::Merge(merge) => Planned::Changes(WriteForm::Changes, merge::query(merge, table)?),
+            Form::Merge(merge) => Planned::Changes(WriteForm::Changes, merge::query(merge, table, has_policies)?),
         };
         let planned = match planned {
             Planned::Clear if table.writes().go_by_row() => every_row_deleted(table)?,

@@ -8,7 +8,7 @@ use ancho_common::{
 };
 use ancho_control::state::{ClusterState, Table};
 use ancho_frontend::caller::Caller;
-use ancho_planner::{attempt::Attempt, distribute::topology::Topology, refusal::PlanResult};
+use ancho_planner::{attempt::Attempt, catalog::policies::WriteRules, distribute::topology::Topology, refusal::PlanResult};
 use datafusion::logical_expr::{
     Expr, LogicalPlan, Projection, lit,
     sqlparser::ast::{Assignment, MergeAction},
@@ -29,6 +29,9 @@ impl Change {
     /// `None` if the statement needs whole rows, may move a row to another partition, or changes its key.
     pub(crate) fn narrow(&self, attempt: &Attempt, state: &ClusterState, table: &Table) -> Result<Option<Narrow>> {
         if state.cluster_version() < ClusterVersion::V4 || table.writes().reach_source() {
+            return Ok(None);
+        }
+        if WriteRules::of(attempt.session(), &table.name)?.is_some_and(|rules| rules.checks_rows()) {
             return Ok(None);
         }
         let (fields, mut set) = (table.schema.0.fields(), BTreeSet::<usize>::new());

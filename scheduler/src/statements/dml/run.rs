@@ -89,6 +89,7 @@ impl StatementContext {
         caller: &Caller,
     ) -> PlanResult<u64> {
         let Write { table, mut rows, kind, first_of, returning, named } = write;
+        let policy = self.row_policy(attempt, &table, kind)?;
         if matches!(kind, WriteKind::Change(_)) && table.writes().reach_source() {
             rows = Box::pin(padding::ignored(self, &table, rows)).await?;
         }
@@ -131,9 +132,16 @@ impl StatementContext {
             && !table.primary_key.is_empty()
             && !keeps_repeats(&table.params)
             && !writes_through
+            && policy.is_none()
         {
             // Only the last row of a key is written.
             held = reversed(&first_rows(attempt, &reversed(&held)?, std::slice::from_ref(&table.primary_key))?)?;
+        }
+        // Before `RETURNING` reads them. A later write of held rows no longer knows what their statement reads.
+        if let Some(policy) = policy
+            && let Some(added) = form.split(&held)?.added
+        {
+            policy.verify(form, &held, &added).await?;
         }
         let mut returned = None;
         if let Some((query, sink)) = wanted {

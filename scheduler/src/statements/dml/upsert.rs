@@ -15,8 +15,8 @@ use ancho_common::{
     tree::Tree,
     walk::{Walk, walk_expressions_mut},
 };
-use ancho_control::state::Table;
-use ancho_planner::{attempt::Attempt, catalog::ROWS_SCHEMA, refusal::PlanResult, write::is_sorted};
+use ancho_control::state::{Table, policies::PolicyCommand};
+use ancho_planner::{attempt::Attempt, catalog::{ROWS_SCHEMA, policies::WriteRules}, refusal::PlanResult, write::is_sorted};
 use ancho_sql::logical::result_types;
 use arrow::array::RecordBatch;
 use datafusion::{
@@ -50,6 +50,7 @@ use crate::write::{
     expressions::{INPUT, MAX_LISTED_ROWS, matching, nullable, plan_over},
     in_columns,
     keys::SeenKeys,
+    policies::passes,
 };
 
 /// The new rows in the query. Their columns have names of their own, so that a bare name means the stored row.
@@ -102,7 +103,9 @@ impl Upsert {
         let table = Arc::clone(&insert.table);
         let fields = table.schema.0.fields();
         let keys = self.keys(&table)?;
+        let rules = WriteRules::of(attempt.session(), &table.name)?;
         let replaces_by_key = matches!(self.action, Action::Replace)
+            && rules.is_none()
             && keys.first() == Some(&table.primary_key)
             && table.writes() != Writes::Through
             && !keeps_repeats(&table.params)
@@ -148,6 +151,11 @@ impl Upsert {
         }
         let rows = if runs && is_list(&source) {
             let (list, _memory) = hold(attempt, source, fields).await?;
+            // As in PostgreSQL, a row must pass even if it conflicts. An identity has no value yet.
+            let identities = table.generation()?.identities;
+            if let Some(rules) = rules.filter(|rules| !identities.keys().any(|column| rules.reads_column(column))) {
+                passes(attempt, &rules, PolicyCommand::Insert, &list).await?;
+            }
             let plan = plan_over(session, query, list.clone(), parameters).await?;
             narrowed(plan, &aliases, &keys, list)?
         } else {
@@ -385,11 +393,12 @@ fn reading(plan: LogicalPlan, source: &LogicalPlan, table: &Table) -> Result<Log
     Ok(replaced.data()?)
 }
 
-/// Whether a plan is the scan of the target, which a session with a time zone puts below a projection.
+/// Whether a plan is the scan of the target, which a time zone puts below a projection, and policies below filters.
 fn is_stored(plan: &LogicalPlan) -> bool {
     match plan {
         LogicalPlan::TableScan(scan) => scan.table_name.schema().is_some_and(|schema| schema.starts_with(ROWS_SCHEMA)),
         LogicalPlan::SubqueryAlias(alias) => is_stored(&alias.input),
+        LogicalPlan::Filter(filter) => is_stored(&filter.input),
         LogicalPlan::Projection(projection) => {
             matches!(*projection.input, LogicalPlan::TableScan(_)) && is_stored(&projection.input)
         }

@@ -1,0 +1,74 @@
+//! What a write does with the stored rows of its target, which decides the policies that apply to them.
+use std::collections::BTreeSet;
+
+use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_planner::catalog::policies::{Action, Intent};
+use datafusion::{
+    logical_expr::sqlparser::ast::Statement as Sql,
+    sql::parser::Statement as DfStatement,
+};
+
+use super::columns;
+use crate::{
+    permit::{Mentions, Written},
+    statements::{dml::insert::updates_rows, statement::Statement},
+};
+
+/// An [`Intent`] as far as the text tells it.
+#[derive(Debug, Clone)]
+pub(crate) struct Declared {
+    action: Action,
+    reads: Mentions,
+    /// The columns that a plain `UPDATE` sets.
+    assigned: Option<Written>,
+}
+
+impl Declared {
+    /// `None` unless the statement is a write of `target`.
+    pub(super) fn of(statement: &Statement, target: &TableName) -> Option<Self> {
+        match statement {
+            Statement::Explain { inner, .. } => Self::of(inner, target),
+            Statement::Insert(DfStatement::Statement(sql)) => {
+                let Sql::Insert(insert) = sql.as_ref() else { return None };
+                let action = if updates_rows(insert) { Action::Update } else { Action::Probe };
+                let reads = match insert.returning.is_some() || insert.on.is_some() {
+                    true => columns::read_by_insert(insert, target),
+                    false => Mentions::default(),
+                };
+                Some(Self { action, reads, assigned: None })
+            }
+            Statement::Change(change) => {
+                let Some(sql) = change.statement() else {
+                    return Some(Self { action: Action::Probe, reads: Mentions::default(), assigned: None });
+                };
+                let reads = columns::read_by_change(&sql, &change.with_definitions(sql.clone()).ok()?, target);
+                let (action, assigned) = match &sql {
+                    Sql::Update(update) => (Action::Update, Some(columns::assigned(&update.assignments))),
+                    Sql::Delete(_) => (Action::Delete, None),
+                    _ => (Action::Merge, None),
+                };
+                Some(Self { action, reads, assigned })
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn on(&self, table: TableName, state: &ClusterState) -> Intent {
+        let changed = match (&self.assigned, state.table(&table)) {
+            (Some(Written::Named(names)), Some(own)) => changed(names, own),
+            _ => None,
+        };
+        Intent { action: self.action, reads: !self.reads.columns(&table, state).is_empty(), changed, table }
+    }
+}
+
+/// The columns that assignments to `names` may change. `None` unless each is the plain name of one.
+fn changed(names: &[String], table: &Table) -> Option<BTreeSet<String>> {
+    let mut all = BTreeSet::from_iter(table.generation().ok()?.expressions.into_keys());
+    for name in names {
+        let columns = table.schema.0.fields().iter().map(|field| field.name());
+        let meant = Vec::from_iter(columns.filter(|column| column.to_lowercase() == name.to_lowercase()).cloned());
+        all.extend(Some(meant).filter(|meant| !meant.is_empty())?);
+    }
+    Some(all)
+}

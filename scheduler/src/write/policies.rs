@@ -1,0 +1,134 @@
+//! Enforces `WITH CHECK`: each batch of new rows is read through the table's policies, and none may be missing.
+//!
+//! The rows pass through the scheduler for that, after identities and generated columns have their values.
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, Result},
+    plan::{changes::WriteForm, row_ids},
+};
+use ancho_control::state::{ClusterState, Table, policies::PolicyCommand};
+use ancho_planner::{
+    attempt::Attempt,
+    catalog::{policies::WriteRules, time_zone},
+    distribute::topology::Topology,
+    options::PlanOptions,
+    refusal::PlanResult,
+};
+use ancho_sql::parse::parse_query;
+use arrow::{
+    array::{AsArray, RecordBatch},
+    compute::{filter, filter_record_batch, is_null, not},
+};
+use futures::{FutureExt, future::BoxFuture};
+
+use super::{
+    WriteKind, Writer,
+    drafts::Translation,
+    expressions::{INPUT, plan_reading, table_of},
+};
+use crate::context::StatementContext;
+
+/// The policies that restrict one write.
+#[derive(Debug)]
+pub(crate) struct RowPolicy {
+    rules: WriteRules,
+    engine: StatementContext,
+    /// What the subqueries of the policies read.
+    state: Arc<ClusterState>,
+}
+
+impl StatementContext {
+    /// `None` unless policies restrict the user in this table. Refuses the writes that they cannot be enforced on.
+    pub(crate) fn row_policy(
+        &self,
+        attempt: &Attempt,
+        table: &Table,
+        kind: WriteKind<'_>,
+    ) -> Result<Option<Arc<RowPolicy>>> {
+        let Some(rules) = WriteRules::of(attempt.session(), &table.name)? else { return Ok(None) };
+        let topology = attempt.session().config().get_extension::<Topology>();
+        let state = Arc::clone(&topology.ok_or_else(|| Error::internal("a write is planned outside a query"))?.state);
+        if kind.overwrites() {
+            state.check_whole_table(&self.access(&state)?, &table.name, "INSERT OVERWRITE")?;
+        }
+        // A write by key could replace a row of the source that the policies hide.
+        let is_refused = table.writes().reach_source()
+            || (rules.checks_rows() && Translation::of(&state, table, kind.form())?.is_some());
+        if is_refused {
+            return Err(Error::unsupported(format!(
+                "a write under row policies is not supported for table {}, which writes to its source or was altered in \
+                 this transaction",
+                table.name
+            )));
+        }
+        Ok(Some(Arc::new(RowPolicy { rules, engine: self.clone(), state })))
+    }
+
+    /// The same for rows that a client sends.
+    pub(crate) fn ingestion_policy(&self, state: &ClusterState, table: &Table) -> Result<Option<Arc<RowPolicy>>> {
+        if state.row_security(&table.name).is_none() {
+            return Ok(None);
+        }
+        self.row_policy(&self.attempt(&Arc::new(state.clone()), PlanOptions::default())?, table, WriteKind::Append)
+    }
+}
+
+impl Writer {
+    /// The same, for a write that policies restrict. A new row must not replace a hidden one with its key.
+    pub(crate) fn with_policy(self, policy: Option<Arc<RowPolicy>>) -> Self {
+        let has_unique_keys = self.has_unique_keys || policy.is_some();
+        Self { policy: policy.filter(|policy| policy.rules.checks_rows()), has_unique_keys, ..self }
+    }
+}
+
+impl RowPolicy {
+    /// Checks the rows that a `batch` of this form adds, which are `added` in the table's columns.
+    pub(crate) fn verify<'a>(
+        &'a self,
+        form: WriteForm,
+        batch: &'a RecordBatch,
+        added: &'a RecordBatch,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if form == WriteForm::Rows {
+                return self.verify_for(PolicyCommand::Insert, added.clone()).await;
+            }
+            let malformed = || Error::internal("changes of rows come without the IDs of rows");
+            let ids = batch.num_columns().checked_sub(row_ids::COLUMNS + 1).ok_or_else(malformed)?;
+            let adds = batch.columns().last().and_then(|adds| adds.as_boolean_opt()).ok_or_else(malformed)?;
+            let is_inserted = is_null(&filter(batch.column(ids), adds)?)?;
+            self.verify_for(PolicyCommand::Insert, filter_record_batch(added, &is_inserted)?).await?;
+            self.verify_for(PolicyCommand::Update, filter_record_batch(added, &not(&is_inserted)?)?).await
+        })
+    }
+
+    async fn verify_for(&self, command: PolicyCommand, rows: RecordBatch) -> Result<()> {
+        let mut options = PlanOptions::default();
+        while rows.num_rows() > 0 {
+            let attempt = Box::new(self.engine.attempt(&self.state, options)?);
+            match passes(&attempt, &self.rules, command, &rows).await {
+                Ok(()) => break,
+                Err(failure) => options = failure.replan.and_then(|replan| replan.next(options)).ok_or(failure.error)?,
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Fails unless all `rows` pass the policies for a command.
+pub(crate) fn passes<'a>(
+    attempt: &'a Attempt,
+    rules: &'a WriteRules,
+    command: PolicyCommand,
+    rows: &'a RecordBatch,
+) -> BoxFuture<'a, PlanResult<()>> {
+    Box::pin(async move {
+        let all = time_zone::in_session(table_of(rows.clone())?, INPUT, attempt.session())?;
+        let (session, passing) = rules.passing(attempt.session(), command, all);
+        let query = parse_query(&format!("SELECT TRUE AS passes FROM {INPUT}"))?;
+        let plan = plan_reading(&session, query, passing, None).boxed().await?;
+        let passed: usize = attempt.collect(plan).await?.iter().map(RecordBatch::num_rows).sum();
+        if passed < rows.num_rows() { Err(rules.violation().into()) } else { Ok(()) }
+    })
+}
