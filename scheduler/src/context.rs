@@ -612,7 +612,11 @@ impl StatementContext {
             write.map(|write| write.map_or(0, |write| transaction.staged_more(write)))
         } else {
             let writer = self.writer.with_reads(attempt.session().config().get_extension::<Reads>());
-            writer.with_draws(Draws::of(attempt)).with_policy(policy).write(attempt, state, table, input, kind, caller).await
+            writer
+                .with_draws(Draws::of(attempt))
+                .with_policy(policy)
+                .write(attempt, state, table, input, kind, caller)
+                .await
         };
         if let Err(failure) = &mut written {
             let error = Box::pin(self.writer.unless_replaced(failure.error.clone(), table, caller)).await;

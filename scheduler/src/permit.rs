@@ -235,8 +235,8 @@ impl Need {
             }
             Self::Function(signature) => {
                 // Who replaces it decides what the policies that call it pass.
-                for (table, ..) in state.policies_calling(signature) {
-                    access.unless(access.owns(table), || format!("to own table {table}, whose policy calls it"))?;
+                for (table, _) in state.policies_calling(&BTreeSet::from([signature.clone()])) {
+                    access.unless(access.owns(&table), || format!("to own table {table}, whose policy calls it"))?;
                 }
                 let is_allowed = state.function(signature).is_none_or(|function| access.may_drop_function(function));
                 let name = &signature.name;

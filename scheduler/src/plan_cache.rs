@@ -61,7 +61,11 @@ impl Engine {
         let reader = state.has_protection().then(|| {
             Box::new(Reader {
                 session_user: request.session_user().to_owned(),
-                login: if let Principal::User(user) = &request.principal { Some((user.id.clone(), user.role)) } else { None },
+                login: if let Principal::User(user) = &request.principal {
+                    Some((user.id.clone(), user.role))
+                } else {
+                    None
+                },
                 row_security: settings.row_security(),
                 settings: state.policy_settings().iter().map(|name| (name.clone(), settings.get(name).ok())).collect(),
             })

@@ -24,8 +24,9 @@ use futures::FutureExt;
 
 #[doc(hidden)]
 pub use crate::bind::{
-    Catalog, FoundFunction, Protected, RowRule, Rules, Sought, SqlFunction, bare_unit, check_decimals, has_parameter_in_values, is_barrier, unchecked, lambda_of,
-    locate_in_body, locate_in_row, reference_of, with_parameter_types,
+    Catalog, FoundFunction, Protected, RowRule, Rules, Sought, SqlFunction, bare_unit, check_decimals,
+    has_parameter_in_values, is_barrier, lambda_of, locate_in_body, locate_in_row, reference_of, unchecked,
+    with_parameter_types,
 };
 pub use crate::compat::passes::{PASSES, Pass, run_on_query, run_on_result, run_on_table_query};
 use crate::{

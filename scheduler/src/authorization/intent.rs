@@ -3,10 +3,7 @@ use std::collections::BTreeSet;
 
 use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_planner::catalog::policies::{Action, Intent};
-use datafusion::{
-    logical_expr::sqlparser::ast::Statement as Sql,
-    sql::parser::Statement as DfStatement,
-};
+use datafusion::{logical_expr::sqlparser::ast::Statement as Sql, sql::parser::Statement as DfStatement};
 
 use super::columns;
 use crate::{

@@ -203,7 +203,9 @@ impl StatementContext {
         }
         let is_hidden = |name: &TableName| {
             error.may_quote_partition_key(&name.to_string())
-                && !access.as_ref().is_some_and(|access| access.holds(Privilege::Select, name) && !state.hides_part(access, name))
+                && !access
+                    .as_ref()
+                    .is_some_and(|access| access.holds(Privilege::Select, name) && !state.hides_part(access, name))
         };
         let partitioned = state.tables.values().filter(|table| !table.partition_spec.expressions.is_empty());
         let hidden = partitioned.map(|table| &table.name).find(|name| is_hidden(name));

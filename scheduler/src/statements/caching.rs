@@ -149,13 +149,7 @@ impl StatementContext {
             Some(plan) => (Arc::clone(plan.basis()), Logical::Reusable(Box::new(plan))),
             None => (Arc::new(Basis::of_state(state)), Logical::Once(Box::new(plan))),
         };
-        let plan = QueryPlan {
-            logical,
-            schema,
-            wanted,
-            is_open,
-            key: self.key_for(&self.request, call.sql, values),
-        };
+        let plan = QueryPlan { logical, schema, wanted, is_open, key: self.key_for(&self.request, call.sql, values) };
         let query = Arc::new(Entry { basis, notices: self.request.notices.all(), plan });
         // An outdated entry for these values would be found first, and nothing replaces it if the new plan is generic.
         if let Some(key) = call.parameters.and_then(|row| self.key_for(&self.request, call.sql, Some(row))) {
@@ -223,8 +217,7 @@ impl StatementContext {
 
     /// That query, once. The caller has authorized its text.
     pub(super) fn take_announced(&self, call: Call<'_>) -> Option<Query> {
-        let key = self.key_for(&self.request, call.sql, call.parameters)
-            .filter(|_| self.transaction().is_none())?;
+        let key = self.key_for(&self.request, call.sql, call.parameters).filter(|_| self.transaction().is_none())?;
         Some(Arc::clone(&self.plans.take::<Announced>(key)?.plan.0))
     }
 }

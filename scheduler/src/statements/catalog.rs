@@ -141,7 +141,14 @@ impl CatalogStatement {
             Self::Change(change) if matches!(**change, ObjectChange::RenameView { .. }) => {
                 engine.rename_relation(Command::ChangeObjects(change.clone()), caller).await
             }
-            Self::Change(change) => engine.define(Command::ChangeObjects(change.clone()), caller).await,
+            Self::Change(change) => {
+                if let ObjectChange::DropViews { names, behavior, .. } = change.as_ref()
+                    && names.iter().all(|name| state.table(name).is_none())
+                {
+                    Box::pin(engine.drop_reading_policies(&state, names, *behavior, caller)).await?;
+                }
+                engine.define(Command::ChangeObjects(change.clone()), caller).await
+            }
             Self::DropTables { names, if_exists, behavior } => {
                 drop_tables(engine, &state, names, *if_exists, *behavior, caller).await
             }
@@ -175,6 +182,7 @@ pub(super) async fn drop_tables(
     if !resumes {
         // No view may go with a table that cannot be dropped.
         check_droppable(state, names, if_exists)?;
+        Box::pin(engine.drop_reading_policies(state, names, behavior, caller)).await?;
         let (stored, views): (Vec<TableName>, Vec<TableName>) =
             state.views_dropped_with(names, behavior)?.into_iter().partition(|name| state.is_materialized_view(name));
         for name in stored {

@@ -109,7 +109,9 @@ impl RowPolicy {
             let attempt = Box::new(self.engine.attempt(&self.state, options)?);
             match passes(&attempt, &self.rules, command, &rows).await {
                 Ok(()) => break,
-                Err(failure) => options = failure.replan.and_then(|replan| replan.next(options)).ok_or(failure.error)?,
+                Err(failure) => {
+                    options = failure.replan.and_then(|replan| replan.next(options)).ok_or(failure.error)?
+                }
             }
         }
         Ok(())

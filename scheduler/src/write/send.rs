@@ -189,7 +189,9 @@ impl Writer {
         let (staged, newest) = (Staged::new(self, &target), self.newest_partition(table.id));
         let routing = async {
             let mut rows = rows;
-            if self.policy.is_none() && pays_off(&self.node.state(), (table, kind), (&fitting, &rows.schema()), guard.as_ref()) {
+            if self.policy.is_none()
+                && pays_off(&self.node.state(), (table, kind), (&fitting, &rows.schema()), guard.as_ref())
+            {
                 let first = caller.unless_gone(Chunk::read(&mut rows)).await?;
                 if !first.is_last {
                     let checks = guard.as_ref().map(|guard| guard.checks.clone()).unwrap_or_default();

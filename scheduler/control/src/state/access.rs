@@ -360,7 +360,11 @@ impl ClusterState {
     #[doc(hidden)]
     #[must_use]
     pub fn access_version(&self) -> AccessVersion {
-        AccessVersion { accounts: self.accounts.clone(), grants: self.grants.clone(), policies: Arc::clone(&self.policies) }
+        AccessVersion {
+            accounts: self.accounts.clone(),
+            grants: self.grants.clone(),
+            policies: Arc::clone(&self.policies),
+        }
     }
 
     /// The user and all roles that it is a member of, also without inheriting from them.

@@ -15,7 +15,10 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Access, ClusterState, ColumnSummary, Outcome, Partitions, Privilege, TableName, apply::Applied, functions::{Bindings, Signature, bound_function}, undo::DroppedTable,
+    Access, ClusterState, ColumnSummary, Outcome, Partitions, Privilege, TableName,
+    apply::Applied,
+    functions::{Bindings, Signature, bound_function},
+    undo::DroppedTable,
 };
 
 /// Most policies of a cluster, and of one table.
@@ -196,12 +199,32 @@ pub struct PolicyChange {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PolicyAction {
-    Create { name: String, policy: Policy },
+    Create {
+        name: String,
+        policy: Policy,
+    },
     /// Replaces the parts that are given.
-    Alter { name: String, roles: Option<BTreeSet<String>>, using: Option<RowCondition>, check: Option<RowCondition> },
-    Rename { name: String, to: String },
-    Drop { name: String },
-    Switch { is_enabled: Option<bool>, is_forced: Option<bool> },
+    Alter {
+        name: String,
+        roles: Option<BTreeSet<String>>,
+        using: Option<RowCondition>,
+        check: Option<RowCondition>,
+    },
+    Rename {
+        name: String,
+        to: String,
+    },
+    Drop {
+        name: String,
+    },
+    /// Gives a table that `RESTORE … AS` has created all that its original has.
+    Copy {
+        from: TableName,
+    },
+    Switch {
+        is_enabled: Option<bool>,
+        is_forced: Option<bool>,
+    },
 }
 
 /// All row security of a cluster.
@@ -281,20 +304,27 @@ impl ClusterState {
             .flat_map(|(table, security)| security.policies.iter().map(move |(name, policy)| (table, name, policy)))
     }
 
-    /// Those that call a function, also through others.
+    /// The tables and names of those with a condition that `depends` is true for.
     #[doc(hidden)]
     #[must_use]
-    pub fn policies_calling(&self, function: &Signature) -> Vec<(&TableName, &String, &Policy)> {
-        let calls = |condition: &RowCondition| {
+    pub fn dependent_policies(&self, depends: &dyn Fn(&TableName, &RowCondition) -> bool) -> Vec<(TableName, String)> {
+        let found = self.policies().filter(|(table, _, policy)| policy.conditions().any(|own| depends(table, own)));
+        found.map(|(table, name, _)| (table.clone(), name.clone())).collect()
+    }
+
+    /// The same for those that call one of these functions, also through others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn policies_calling(&self, functions: &BTreeSet<Signature>) -> Vec<(TableName, String)> {
+        self.dependent_policies(&|_, condition| {
             let (mut open, mut seen) = (vec![&condition.bindings], BTreeSet::new());
             while let Some(bindings) = open.pop() {
                 let called = bindings.iter().filter_map(|(key, schema)| bound_function(key, schema));
                 let new = called.filter(|own| seen.insert(own.clone()));
                 open.extend(new.filter_map(|own| Some(&self.function(&own)?.bindings)));
             }
-            seen.contains(function)
-        };
-        self.policies().filter(|(.., policy)| policy.conditions().any(calls)).collect()
+            !seen.is_disjoint(functions)
+        })
     }
 
     /// The settings that policies read, in lower case.
@@ -350,6 +380,11 @@ impl ClusterState {
             }
             PolicyAction::Rename { name, to } => Some((to, take(&name)?)),
             PolicyAction::Drop { name } => take(&name).map(|_| None)?,
+            PolicyAction::Copy { from } => {
+                security = self.row_security(&from).map(|own| RowSecurity::clone(own)).unwrap_or_default();
+                renamed(&mut security, &from, &table);
+                None
+            }
             PolicyAction::Switch { is_enabled, is_forced } => {
                 security.is_enabled = is_enabled.unwrap_or(security.is_enabled);
                 security.is_forced = is_forced.unwrap_or(security.is_forced);

@@ -48,7 +48,6 @@ const FIXED: &[(&str, &str, &[&str])] = &[
     ("catalog", "ancho", &[]),
     ("bytea_output", "hex", &[]),
     ("check_function_bodies", "off", &["false", "on", "true"]),
-    ("row_security", "off", &["false", "on", "true"]),
     ("client_encoding", "UTF8", &["utf-8", "'utf-8'", "unicode", "utf8mb4", "sql_ascii"]),
     ("datestyle", "ISO, YMD", &["iso", "iso,ymd", "iso, mdy", "iso,mdy"]),
     ("default_table_access_method", "heap", &[]),
@@ -159,6 +158,13 @@ impl Settings {
         self.result_endpoints.unwrap_or(1)
     }
 
+    /// False if a statement is to fail rather than be filtered by a row policy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn row_security(&self) -> bool {
+        self.other("row_security") != Some("off")
+    }
+
     /// How long a statement may wait for a lock.
     #[doc(hidden)]
     #[must_use]
@@ -245,7 +251,7 @@ impl Settings {
         VARIABLE
             .into_iter()
             .chain(["schema", "transaction_isolation", "transaction_read_only"])
-            .chain(["idle_in_transaction_session_timeout", "jit", "lock_timeout", "synchronous_commit"])
+            .chain(["idle_in_transaction_session_timeout", "jit", "lock_timeout", "row_security", "synchronous_commit"])
             .chain(FIXED.iter().map(|(name, ..)| *name))
     }
 

@@ -5,11 +5,7 @@
 //! can be scanned only after the binder has applied them. A plan that has reached it by another way is refused.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
-    error::Result as CommonResult,
-    identity::Role,
-    ids::TableId,
-};
+use ancho_common::{error::Result as CommonResult, identity::Role, ids::TableId};
 use ancho_control::state::{
     Access, ClusterState, Privilege, TableName, is_internal_schema, is_temporary_schema, policies::RowSecurity,
 };
@@ -25,8 +21,11 @@ use datafusion::{
 use parking_lot::Mutex;
 
 use super::{
-    CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, ROWS_SCHEMA, SYSTEM_SCHEMA, federation::stored_table, loads::RunningLoads,
-    policies::{self, Intent}, rows_schema, system,
+    CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, ROWS_SCHEMA, SYSTEM_SCHEMA,
+    federation::stored_table,
+    loads::RunningLoads,
+    policies::{self, Intent},
+    rows_schema, system,
 };
 use crate::scans::for_each_scan;
 
@@ -120,9 +119,10 @@ pub struct RowSecurityOff;
 #[doc(hidden)]
 #[must_use]
 pub fn reads_protected(session: &SessionState) -> bool {
-    session.config().get_extension::<Guard>().is_some_and(|guard| {
-        guard.applied.lock().iter().any(|name| guard.state.hides_part(&guard.access, name))
-    })
+    session
+        .config()
+        .get_extension::<Guard>()
+        .is_some_and(|guard| guard.applied.lock().iter().any(|name| guard.state.hides_part(&guard.access, name)))
 }
 
 impl Guard {
@@ -347,7 +347,9 @@ impl SchemaProvider for GuardedSchema {
         };
         if access.sees(&name) {
             let columns = self.inner.table(table).await?;
-            return Ok(columns.map(|inner| Arc::new(Protected::new(inner, policies::reference(&name), Err(denial))) as Arc<dyn TableProvider>));
+            return Ok(columns.map(|inner| {
+                Arc::new(Protected::new(inner, policies::reference(&name), Err(denial))) as Arc<dyn TableProvider>
+            }));
         }
         if self.inner.table_exist(table) { Err(denial.into()) } else { Ok(None) }
     }

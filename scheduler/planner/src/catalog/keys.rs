@@ -2,9 +2,19 @@
 use ancho_common::table_options::TableOptions;
 use ancho_control::state::Table;
 use ancho_sql::passes::{Catalog, FoundFunction};
-use datafusion::{common::{ScalarValue, TableReference}, execution::SessionState, logical_expr::Expr, sql::parser::Statement};
+use datafusion::{
+    common::{ScalarValue, TableReference},
+    execution::SessionState,
+    logical_expr::Expr,
+    sql::parser::Statement,
+};
 
-use super::{functions, guard::Guard, policies::{self, Reached}, session_functions, table_name};
+use super::{
+    functions,
+    guard::Guard,
+    policies::{self, Reached},
+    session_functions, table_name,
+};
 use crate::distribute::topology::Topology;
 
 /// The primary key, unless it may repeat: with conflict detection off, and in the source of a dataset.

@@ -24,7 +24,9 @@ struct Row<'a> {
 pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
     let all: Vec<Row<'_>> = refresh::datasets(state).into_iter().flat_map(rows).collect();
     let loaded = numbers(&all, |row| match row.end {
-        Some(RefreshEnd::Succeeded { rows, .. }) if !state.hides_part(access, &TableName::of_dataset(row.dataset)) => *rows,
+        Some(RefreshEnd::Succeeded { rows, .. }) if !state.hides_part(access, &TableName::of_dataset(row.dataset)) => {
+            *rows
+        }
         _ => None,
     });
     let failures = all.iter().map(|row| match row.end {

@@ -11,8 +11,9 @@ pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
     let all: Vec<_> = state.relayouts().filter_map(|(id, job)| Some((state.tables.get(&id)?, job))).collect();
     let total =
         numbers(&all, |(table, job)| if job.phase == RelayoutPhase::Done { job.rows_copied } else { table.rows() });
-    let causes =
-        optional_texts(&all, |(table, job)| Some(shown_cause((state, access), &table.name, &job.error.as_ref()?.message)));
+    let causes = optional_texts(&all, |(table, job)| {
+        Some(shown_cause((state, access), &table.name, &job.error.as_ref()?.message))
+    });
     vec![
         ("table_name", texts(&all, |(table, _)| table.name.to_string())),
         ("partition_by", texts(&all, |(_, job)| job.spec.expressions.join(", "))),

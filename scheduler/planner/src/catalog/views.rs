@@ -183,7 +183,11 @@ impl PlannedViews {
     }
 
     /// Plans the views that the policies of a statement's tables read.
-    fn plan_for_policies<'a>(&'a self, session: &'a SessionState, statement: &mut Statement) -> BoxFuture<'a, Result<bool>> {
+    fn plan_for_policies<'a>(
+        &'a self,
+        session: &'a SessionState,
+        statement: &mut Statement,
+    ) -> BoxFuture<'a, Result<bool>> {
         let reads = Reached::by(session, statement).reads;
         Box::pin(async move { self.plan_below(session, &Vec::from_iter(&reads)).await })
     }

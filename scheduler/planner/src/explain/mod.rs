@@ -83,7 +83,8 @@ pub async fn explain(attempt: &Attempt, plan: LogicalPlan, tree: bool) -> PlanRe
 fn without_statistics(attempt: &Attempt, plan: &LogicalPlan, summary: Option<String>) -> PlanResult<RecordBatch> {
     let mut parts = Vec::from_iter(summary.map(|text| ("summary", text)));
     parts.push(("logical_plan", attempt.session().optimize(plan)?.display_indent().to_string()));
-    parts.push(("distributed_plan", "not shown, since it depends on rows or columns that the user may not read".into()));
+    parts
+        .push(("distributed_plan", "not shown, since it depends on rows or columns that the user may not read".into()));
     Ok(rows(&parts)?)
 }
 

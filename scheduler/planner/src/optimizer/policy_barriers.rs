@@ -101,8 +101,10 @@ impl Reads {
 /// The nodes of a subquery are visited by themselves.
 fn is_harmless(part: &Expr, schema: &DFSchema) -> bool {
     use Expr::{Alias, Exists, InSubquery, OuterReferenceColumn, ScalarSubquery, SetComparison};
-    matches!(part, Alias(_) | Exists(_) | InSubquery(_) | OuterReferenceColumn(..) | ScalarSubquery(_) | SetComparison(_))
-        || is_infallible_step(part, schema)
+    matches!(
+        part,
+        Alias(_) | Exists(_) | InSubquery(_) | OuterReferenceColumn(..) | ScalarSubquery(_) | SetComparison(_)
+    ) || is_infallible_step(part, schema)
 }
 
 /// With the results of its subqueries.

@@ -199,16 +199,16 @@ impl Binder<'_> {
         );
         let scanned = if matches!(table, TableFactor::Table { .. }) { format!("{name}()") } else { name.to_owned() };
         self.relation_of(source, &|_, source| {
-        let mut plan = LogicalPlanBuilder::scan(TableReference::bare(scanned.as_str()), source, None)?.build()?;
-        if let Some(arguments) = table_calls::arguments_of(table) {
-            plan = table_calls::named_after(plan, &arguments)?;
-        }
-        if counts {
-            let value = cast(plan.schema().qualified_field(0).into(), DataType::Int32).alias("value");
-            plan = project(plan, vec![value])?;
-        }
-        Ok(Relation::new(plan))
-})
+            let mut plan = LogicalPlanBuilder::scan(TableReference::bare(scanned.as_str()), source, None)?.build()?;
+            if let Some(arguments) = table_calls::arguments_of(table) {
+                plan = table_calls::named_after(plan, &arguments)?;
+            }
+            if counts {
+                let value = cast(plan.schema().qualified_field(0).into(), DataType::Int32).alias("value");
+                plan = project(plan, vec![value])?;
+            }
+            Ok(Relation::new(plan))
+        })
     }
 
     /// The arguments of a call. A series gets the types that PostgreSQL would resolve them to.

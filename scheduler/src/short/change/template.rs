@@ -10,7 +10,11 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_frontend::request::RequestContext;
 use ancho_planner::{
-    attempt::Attempt, catalog::{federation::writable, policies::WriteRules}, lookup::ChangePlan, options::PlanOptions, reuse::basis::Basis,
+    attempt::Attempt,
+    catalog::{federation::writable, policies::WriteRules},
+    lookup::ChangePlan,
+    options::PlanOptions,
+    reuse::basis::Basis,
 };
 use ancho_sql::{dialect::assign_columns, logical::result_types::may_change, passes::of_query};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, SchemaRef};

@@ -18,7 +18,11 @@ use ancho_frontend::{
     service::{PreparedStatement, StatementKind},
     split::encoded_bytes,
 };
-use ancho_planner::{catalog::{federation::writable, policies::WriteRules}, options::PlanOptions, reuse::basis::Basis};
+use ancho_planner::{
+    catalog::{federation::writable, policies::WriteRules},
+    options::PlanOptions,
+    reuse::basis::Basis,
+};
 use arrow::{
     array::{ArrayRef, RecordBatch},
     datatypes::Schema,

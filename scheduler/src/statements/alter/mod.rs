@@ -3,7 +3,7 @@
 //! * [`parse`] – the actions of a statement
 //! * [`plan`] – what they do to the columns, as one command or one copy; [`new_column`] and [`types`] are its larger parts
 //! * [`rewrite`] and [`copy`] – the definition of a copy, and its rows
-//! * [`views`] and [`view_text`] – the views that a rename or a drop concerns
+//! * [`views`] and [`view_text`] – the views that a rename or a drop concerns; [`policies`] – the same for row policies
 //!
 //! A statement that needs more than one command runs as a transaction. Only a single new constraint or column is instead
 //! added in steps, which let other writers go on.
@@ -12,6 +12,7 @@ mod new_column;
 mod options;
 mod parse;
 mod plan;
+mod policies;
 mod rewrite;
 mod struct_types;
 mod types;
@@ -206,7 +207,8 @@ impl AlterTable {
                 options::command(attempt.session(), table, given)?
             } else {
                 let plan = Plan::of(attempt.session(), &state, table, &self.actions).await?;
-                if !plan.is_one_command() || engine.concerns_views(&state, table, &self.actions) {
+                let drops_policy = policies::check(&state, &table.name, &self.actions)?;
+                if !plan.is_one_command() || drops_policy || engine.concerns_views(&state, table, &self.actions) {
                     return Ok(Progress::NeedsTransaction);
                 }
                 plan.command(&state)?
@@ -225,6 +227,9 @@ impl AlterTable {
         let attempt = engine.announcing(&state)?;
         let plan = Plan::of(attempt.session(), &state, table, &self.actions).await?;
         drop(attempt);
+        if policies::check(&state, &table.name, &self.actions)? {
+            policies::drop_dependents(engine, (&table.name, &self.actions), caller).boxed().await?;
+        }
         engine.update_views(&state, table, &self.actions).await?;
         for (id, name) in &plan.dropped_foreign_keys {
             engine.defer(Step::ForeignKey { table: *id, name: name.clone(), key: None }).await?;

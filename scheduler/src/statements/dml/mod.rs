@@ -135,7 +135,8 @@ impl Change {
 
     /// As [`Self::plan`], for the user of an attempt.
     pub(crate) fn plan_in(&self, attempt: &Attempt, table: &Table) -> Result<Planned> {
-        let is_restricted = matches!(self.form, Form::Merge(_)) && WriteRules::of(attempt.session(), &table.name)?.is_some();
+        let is_restricted =
+            matches!(self.form, Form::Merge(_)) && WriteRules::of(attempt.session(), &table.name)?.is_some();
         match self.planned(table, is_restricted)? {
             Planned::Clear if self.spares_hidden(attempt, table)? => {
                 Ok(Planned::Changes(WriteForm::Deletes, every_row(table)?))

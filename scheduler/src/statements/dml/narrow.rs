@@ -8,7 +8,9 @@ use ancho_common::{
 };
 use ancho_control::state::{ClusterState, Table};
 use ancho_frontend::caller::Caller;
-use ancho_planner::{attempt::Attempt, catalog::policies::WriteRules, distribute::topology::Topology, refusal::PlanResult};
+use ancho_planner::{
+    attempt::Attempt, catalog::policies::WriteRules, distribute::topology::Topology, refusal::PlanResult,
+};
 use datafusion::logical_expr::{
     Expr, LogicalPlan, Projection, lit,
     sqlparser::ast::{Assignment, MergeAction},

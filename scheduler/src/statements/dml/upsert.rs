@@ -16,7 +16,12 @@ use ancho_common::{
     walk::{Walk, walk_expressions_mut},
 };
 use ancho_control::state::{Table, policies::PolicyCommand};
-use ancho_planner::{attempt::Attempt, catalog::{ROWS_SCHEMA, policies::WriteRules}, refusal::PlanResult, write::is_sorted};
+use ancho_planner::{
+    attempt::Attempt,
+    catalog::{ROWS_SCHEMA, policies::WriteRules},
+    refusal::PlanResult,
+    write::is_sorted,
+};
 use ancho_sql::logical::result_types;
 use arrow::array::RecordBatch;
 use datafusion::{

@@ -95,8 +95,10 @@ impl FunctionStatement {
                     if functions.is_empty() {
                         return Ok(0);
                     }
+                    let calling = state.policies_calling(&functions);
                     let change = FunctionChange::Drop { functions, if_exists: *if_exists, cascade: *cascade };
                     applied(&state, &change)?;
+                    engine.drop_policies(&state, calling, ("it", *cascade), caller).await?;
                     change
                 }
             };

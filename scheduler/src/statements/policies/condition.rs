@@ -61,7 +61,8 @@ pub(super) async fn checked(
 fn stored(engine: &StatementContext, state: &ClusterState, table: &TableName, sql: &str) -> Result<RowCondition> {
     let (whole, scope) = (format!("{BEFORE_CONDITION}{sql})"), engine.scope());
     let mut expr = condition_of(parse_with(&whole, |parser| Ok(parser.parse_statement()?))?)?;
-    let relations = Names::Session { state, scope: &scope, temporary: scope.temporary.as_deref() }.qualify(&mut expr)?;
+    let relations =
+        Names::Session { state, scope: &scope, temporary: scope.temporary.as_deref() }.qualify(&mut expr)?;
     if relations.counts.keys().any(|read| read.is_temporary() && !table.is_temporary()) {
         return Err(Error::unsupported("the policy of a permanent table cannot read a temporary one"));
     }
@@ -206,8 +207,11 @@ impl<'a> Finder<'a> {
         let (text, mut pinned) = (self.sql.to_lowercase(), BTreeSet::new());
         for table in tables {
             let columns = self.state.columns_of(table).into_iter().flat_map(|columns| columns.fields().iter());
-            let is_pinned = |name: &&String| self.reads_unnamed || (self.is_unclear && text.contains(&name.to_lowercase()));
-            pinned.extend(columns.map(|column| column.name()).filter(is_pinned).map(|name| (table.clone(), name.clone())));
+            let is_pinned =
+                |name: &&String| self.reads_unnamed || (self.is_unclear && text.contains(&name.to_lowercase()));
+            pinned.extend(
+                columns.map(|column| column.name()).filter(is_pinned).map(|name| (table.clone(), name.clone())),
+            );
         }
         pinned
     }
@@ -233,7 +237,8 @@ impl Visitor for Finder<'_> {
     // Its `ORDER BY` is visited after its `SELECT`.
     fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<Error> {
         self.defined.extend(query.with.iter().flat_map(|with| &with.cte_tables).map(|own| folded(&own.alias.name)));
-        let items = if let SetExpr::Select(select) = query.body.as_ref() { self.items(&select.from) } else { Vec::new() };
+        let items =
+            if let SetExpr::Select(select) = query.body.as_ref() { self.items(&select.from) } else { Vec::new() };
         self.is_unclear |= query.with.is_some() || (items.is_empty() && query.order_by.is_some());
         self.scopes.push(items);
         ControlFlow::Continue(())
@@ -268,7 +273,9 @@ impl Visitor for Finder<'_> {
         match self.table_of(factor).zip(self.place(&parts)) {
             Some((table, place)) => drop(self.found.insert(place.start, (place.end, vec![Piece::Table(table)], false))),
             None if last.starts_with("read_") || as_of::FUNCTIONS.contains(&last.as_str()) => {
-                return ControlFlow::Break(Error::unsupported("files and former versions are not supported in a policy"));
+                return ControlFlow::Break(Error::unsupported(
+                    "files and former versions are not supported in a policy",
+                ));
             }
             None => {}
         }

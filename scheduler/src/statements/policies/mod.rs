@@ -11,7 +11,7 @@ use ancho_common::{
 use ancho_control::{
     raft::submit::propose_any,
     state::{
-        AddedCommand, AnyCommand, AnyWrapper, ClusterState, TableName,
+        AddedCommand, AnyCommand, AnyWrapper, ClusterState, DropBehavior, EVERYONE, TableName,
         definitions::Step,
         policies::{Policy, PolicyAction, PolicyChange, PolicyCommand, RowCondition},
     },
@@ -32,8 +32,16 @@ pub struct PolicyStatement {
 
 #[derive(Debug, Clone)]
 enum Form {
-    Create { name: String, is_permissive: bool, command: PolicyCommand, clauses: Clauses },
-    Alter { name: String, clauses: Clauses },
+    Create {
+        name: String,
+        is_permissive: bool,
+        command: PolicyCommand,
+        clauses: Clauses,
+    },
+    Alter {
+        name: String,
+        clauses: Clauses,
+    },
     /// It needs no planning.
     Ready(PolicyAction),
 }
@@ -83,7 +91,7 @@ impl PolicyStatement {
                 Form::Ready(action) => action.clone(),
                 Form::Create { name, is_permissive, command, clauses } => {
                     let (roles, using, check) = self.resolved(engine, &state, clauses, &mut settings).await?;
-                    let roles = roles.unwrap_or_else(|| [ancho_control::state::EVERYONE.to_owned()].into());
+                    let roles = roles.unwrap_or_else(|| [EVERYONE.to_owned()].into());
                     let policy = Policy { is_permissive: *is_permissive, command: *command, roles, using, check };
                     PolicyAction::Create { name: name.clone(), policy }
                 }
@@ -114,24 +122,15 @@ impl PolicyStatement {
         }
         let roles = clauses.roles.as_ref().map(|roles| {
             let mut names = BTreeSet::from_iter(roles.iter().map(|role| role.resolve(&engine.request)));
-            if names.len() > 1 && names.contains(ancho_control::state::EVERYONE) {
+            if names.len() > 1 && names.contains(EVERYONE) {
                 engine.request.notices.warn("roles other than PUBLIC are ignored, since all are members of PUBLIC");
-                names.retain(|name| name == ancho_control::state::EVERYONE);
+                names.retain(|name| name == EVERYONE);
             }
             names
         });
         let [using, check] = conditions;
         Ok((roles, using, check))
     }
-}
-
-/// What depends on a table, a view or a column that is to go.
-fn dependents(
-    state: &ClusterState,
-    depends: &dyn Fn(&TableName, &RowCondition) -> bool,
-) -> Vec<(TableName, String)> {
-    let found = state.policies().filter(|(table, _, policy)| policy.conditions().any(|own| depends(table, own)));
-    found.map(|(table, name, _)| (table.clone(), name.clone())).collect()
 }
 
 impl StatementContext {
@@ -157,24 +156,44 @@ impl StatementContext {
         })
     }
 
-    /// Refuses to drop `what` while a policy `depends` on it, or with `cascade` drops those policies.
-    pub(crate) fn drop_dependent_policies<'a>(
+    /// As [`Self::drop_policies`], for the policies of other tables that read these tables or views, also through views.
+    pub(crate) async fn drop_reading_policies(
+        &self,
+        state: &ClusterState,
+        names: &[TableName],
+        behavior: DropBehavior,
+        caller: &Caller,
+    ) -> Result<()> {
+        if state.policies().next().is_none() {
+            return Ok(());
+        }
+        let mut gone = BTreeSet::from_iter(names.iter().filter(|name| state.has_relation(name)).cloned());
+        gone.extend(state.dependent_views(&gone));
+        let found = state
+            .dependent_policies(&|table, own| !gone.contains(table) && own.reads().any(|read| gone.contains(read)));
+        self.drop_policies(state, found, ("it", behavior == DropBehavior::Cascade), caller).await
+    }
+
+    /// Refuses to drop `what`, on which these policies depend, or with `cascade` drops them.
+    pub(crate) fn drop_policies<'a>(
         &'a self,
         state: &'a ClusterState,
+        found: Vec<(TableName, String)>,
         (what, cascade): (&'a str, bool),
-        depends: &dyn Fn(&TableName, &RowCondition) -> bool,
         caller: &'a Caller,
     ) -> BoxFuture<'a, Result<()>> {
-        let found = dependents(state, depends);
         Box::pin(async move {
             for (table, name) in &found {
                 if !cascade {
-                    let text = format!("policy {name} of table {table} depends on {what}; drop it first, or write CASCADE");
+                    let text =
+                        format!("policy {name} of table {table} depends on {what}; drop it first, or write CASCADE");
                     return Err(Error::invalid(text).refined(Refinement::HasDependents));
                 }
                 // Without a restrictive policy, its table shows more rows.
                 let access = self.access(state)?;
-                access.unless(access.owns(table), || format!("to own table {table}, whose policy {name} depends on {what}"))?;
+                access.unless(access.owns(table), || {
+                    format!("to own table {table}, whose policy {name} depends on {what}")
+                })?;
             }
             for (table, name) in found {
                 self.request.notices.add(format!("drop cascades to policy {name} on table {table}"));

@@ -2,7 +2,7 @@
 use ancho_common::{
     dialect::folded,
     error::{Condition, Error, Result},
-    sql_text::{Text, Verb, significant},
+    sql_text::{Text, Token as Word, Verb, significant},
 };
 use ancho_control::state::policies::{PolicyAction, PolicyCommand};
 use ancho_planner::catalog::{names::Names, object_name};
@@ -14,11 +14,11 @@ use crate::statements::{roles::parse::role_spec, statement::Statement};
 
 type Read<T> = std::result::Result<T, String>;
 
-/// Whether it is an `ALTER TABLE` that ends in `ROW LEVEL SECURITY`.
+/// Whether it is an `ALTER TABLE` whose actions all end in `ROW LEVEL SECURITY`.
 pub(crate) fn is_switch(text: &Text) -> bool {
     let words = Vec::from_iter(significant(text).filter(|token| !token.is(";")));
-    matches!(words.as_slice(), [_, kind, .., row, level, security]
-        if kind.is("table") && row.is("row") && level.is("level") && security.is("security"))
+    let ends_so = |action: &[Word<'_>]| matches!(action, [.., row, level, security] if row.is("row") && level.is("level") && security.is("security"));
+    words.get(1).is_some_and(|kind| kind.is("table")) && words.split(|word| word.is(",")).all(ends_so)
 }
 
 pub(crate) fn statement(text: &Text, names: &Names<'_>) -> Result<Statement> {
@@ -34,7 +34,7 @@ pub(crate) fn statement(text: &Text, names: &Names<'_>) -> Result<Statement> {
     Ok(Statement::Policy(Box::new(PolicyStatement { table: object_name(&name)?, if_exists, form })))
 }
 
-const SWITCH: &str = "ALTER TABLE table ENABLE | DISABLE | FORCE | NO FORCE ROW LEVEL SECURITY, without other changes";
+const SWITCH: &str = "ALTER TABLE table ENABLE | DISABLE | FORCE | NO FORCE ROW LEVEL SECURITY";
 
 fn switch(parser: &mut Parser<'_>) -> Read<(ObjectName, bool, Form)> {
     expect(parser, "TABLE")?;

@@ -12,6 +12,7 @@ use ancho_common::{
         undo::UNDO_RETENTION,
     },
 };
+use ancho_control::state::policies::{PolicyAction, PolicyChange};
 use ancho_control::state::{ClusterState, NewTable, Table, TableName, lookup::existing, read_only, undo::Point};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
@@ -141,7 +142,7 @@ async fn as_new(
         let attempt = engine.attempt(&state, PlanOptions::default())?;
         caller.await_store(time_travel::open(attempt.session(), name, moment).boxed()).await?
     };
-    let mut new = definition(&state, &past, to, engine.is_admin())?;
+    let mut new = definition(&state, &past, to.clone(), engine.is_admin())?;
     let copied = caller.await_store(CopiedFiles::find(&state, name, &past, &new).boxed()).await?;
     if let Some(files) = &copied {
         new = files.lay_out(new)?;
@@ -157,6 +158,12 @@ async fn as_new(
         engine.writer().write(&attempt, &state, table, plan, WriteKind::Fill, caller).await
     });
     let filled = async {
+        // Before it has rows: the role read may read every new table.
+        if state.row_security(name).is_some() {
+            let change =
+                PolicyChange { table: to, action: PolicyAction::Copy { from: name.clone() }, settings: [].into() };
+            engine.change_policies(&*engine.node().linearizable().await?, change, &caller.unnamed()).await?;
+        }
         if let Some(files) = &copied
             && let Some(rows) = files.fill(engine, id, caller).boxed().await?
         {

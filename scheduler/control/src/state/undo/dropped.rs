@@ -135,7 +135,8 @@ impl ClusterState {
         let comments = self.objects.comments.get(&id).cloned();
         let position = self.positions.get(&id).cloned();
         let security = self.row_security(&table.name).cloned();
-        let dropped = DroppedTable { table, at_ms: None, retention, snapshots, comments, position, grants, droppers, security };
+        let dropped =
+            DroppedTable { table, at_ms: None, retention, snapshots, comments, position, grants, droppers, security };
         self.undo.dropped.insert(id, dropped);
     }
 

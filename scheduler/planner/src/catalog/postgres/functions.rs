@@ -112,9 +112,10 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         // Scans are not counted by index.
         "pg_stat_get_numscans" => scalar(1..=1, Int8, |_, _| Ok(Value::Null)),
         "pg_tablespace_location" => scalar(1..=1, Text, |_, _| Ok("".into())),
-        "pg_relation_is_publishable" | "row_security_active" | "pg_is_other_temp_schema" => {
-            scalar(1..=1, Bool, |_, _| Ok(false.into()))
-        }
+        "row_security_active" => scalar(1..=1, Bool, |c, a| {
+            Ok(relation(c, &a[0])?.map(|table| c.state.restriction(&c.access, &table.name).is_some()).into())
+        }),
+        "pg_relation_is_publishable" | "pg_is_other_temp_schema" => scalar(1..=1, Bool, |_, _| Ok(false.into())),
         "acldefault" => array(2..=2, Text, access_lists::default),
         "ancho_acl_grantors" => array(1..=1, Oid, |c, a| access_lists::exploded(c, &a[0], 0)),
         "ancho_acl_grantees" => array(1..=1, Oid, |c, a| access_lists::exploded(c, &a[0], 1)),

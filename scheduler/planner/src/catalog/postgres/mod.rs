@@ -14,6 +14,7 @@ mod lookups;
 mod model;
 mod origins;
 mod pg_tables;
+mod policies;
 mod privileges;
 mod provider;
 mod registered;

@@ -64,6 +64,7 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
                 row!(rows, oid: *oid, nspname: name, nspowner: owner, nspacl: grants.schema_list(name, owner));
             }
         }
+        "pg_policy" | "pg_policies" => super::policies::fill(table, catalog, rows),
         "pg_proc" => {
             for (oid, name) in type_functions() {
                 row!(rows, oid: *oid, proname: name, pronamespace: PG_CATALOG_OID, proowner: DATABASE_OWNER,
@@ -122,6 +123,7 @@ fn classes(catalog: &Catalog, rows: &mut Rows) {
             None if method == HEAP => 'd',
             None | Some(ReplicaIdentity::Nothing) => 'n',
         };
+        let (is_secured, is_forced) = catalog.row_security(&relation.name);
         // `relpages` stays 0: there are no pages, and clients that see some scan by ranges of `ctid`.
         row!(rows, oid: *oid, relname: &relation.name.table, relnamespace: catalog.namespace(relation),
             relowner: relation.owner, relam: method, reltuples: tuples,
@@ -129,7 +131,7 @@ fn classes(catalog: &Catalog, rows: &mut Rows) {
             relkind: kind, relnatts: relation.columns.len(), relchecks: checks.get(oid).copied().unwrap_or(0),
             relhastriggers: linked.contains(oid), relispopulated: relation.is_populated,
             relreplident: identity, reloptions: options.filter(|options| !options.is_empty()).cloned(),
-            relacl: grants.relation_list(relation));
+            relacl: grants.relation_list(relation), relrowsecurity: is_secured, relforcerowsecurity: is_forced);
     }
 }
 
@@ -145,7 +147,7 @@ fn relations_of_one_kind(name: &str, catalog: &Catalog, rows: &mut Rows) {
             ("pg_tables", _) if relation.materializes.is_some() => {}
             ("pg_tables", Kind::Table { .. }) => row!(rows, schemaname: schema, tablename: own_name,
                 tableowner: owner(), hasindexes: indexed.contains(oid), hasrules: false, hastriggers: false,
-                rowsecurity: false),
+                rowsecurity: catalog.row_security(&relation.name).0),
             ("pg_stat_user_tables", Kind::Table { rows: count, .. }) if !relation.is_built_in() => {
                 row!(rows, relid: *oid, schemaname: schema, relname: own_name, n_live_tup: *count);
             }

@@ -64,7 +64,9 @@ impl Catalog {
 
     fn add_table(&mut self, table: &Table, owner: u32, comments: Option<&Comments>) -> Result<()> {
         let (schema, declared, generation) = (visible(&table.schema.0), table.constraints()?, table.generation()?);
-        let (oid, kind) = (table_oid(table.id.0), Kind::Table { rows: table.rows(), bytes: table.bytes() });
+        let (rows, bytes) =
+            if self.state.hides_part(&self.access, &table.name) { (0, 0) } else { (table.rows(), table.bytes()) };
+        let (oid, kind) = (table_oid(table.id.0), Kind::Table { rows, bytes });
         let mut new = relation(oid, &table.name, kind, owner, &schema, comments);
         new.materializes = table.query().filter(|_| table.is_materialized_view()).map(|query| written(&query.sql));
         new.is_populated = !table.is_unpopulated();

@@ -29,6 +29,7 @@ impl Catalog {
             // The users of JWTs are known only by what names them.
             names.extend(state.grants().map(|(grantee, ..)| grantee));
             names.extend(state.column_grants().map(|(_, grant)| grant.grantee.as_str()));
+            names.extend(state.policies().flat_map(|(.., policy)| policy.roles.iter().map(String::as_str)));
             names.extend(state.memberships().map(|(member, ..)| member));
             names.extend(state.all_owners().into_values());
             names.insert(ADMIN);
