@@ -27,6 +27,8 @@ use crate::ast::named_windows::Windows;
 
 /// How the names begin that statements do not use.
 pub(super) const HIDDEN: &str = "__ancho";
+/// How the names begin that a plan has for the columns which the user may not read.
+const DENIED: &str = "__ancho_denied";
 
 /// A column as a statement sees it.
 #[derive(Debug, Clone)]
@@ -163,13 +165,18 @@ impl Relation {
     }
 
     pub(super) fn with_names(self, names: Vec<String>) -> Result<Self> {
-        let values = self.columns.iter().zip(&names).map(|(own, name)| own.value().alias(name));
-        let plan = project(self.plan, values.collect())?;
-        let columns = self.columns.iter().zip(names);
-        Ok(Self {
-            plan,
-            columns: columns.map(|(own, name)| ScopeColumn::new(Column::from_name(name), own.sql_type)).collect(),
-        })
+        let (mut values, mut columns) = (Vec::new(), Vec::new());
+        for (own, name) in self.columns.iter().zip(names) {
+            // To give it a name is not to read it.
+            if own.column.name.starts_with(DENIED) {
+                values.push(own.value());
+                columns.push(ScopeColumn { name, table: None, ..ScopeColumn::new(own.column.clone(), own.sql_type) });
+            } else {
+                values.push(own.value().alias(&name));
+                columns.push(ScopeColumn::new(Column::from_name(name), own.sql_type));
+            }
+        }
+        Ok(Self { plan: project(self.plan, values)?, columns })
     }
 
     /// As a table of this name.
