@@ -207,8 +207,14 @@ impl Cluster {
     #[doc(hidden)]
     #[must_use]
     pub fn postgres_url(&self) -> String {
-        let address = self.schedulers.first().and_then(SchedulerHandle::postgres_addr);
-        address.map(|address| format!("postgresql://ancho@{address}/ancho")).unwrap_or_default()
+        self.postgres_urls().into_iter().next().unwrap_or_default()
+    }
+
+    /// The same for each scheduler.
+    #[must_use]
+    pub fn postgres_urls(&self) -> Vec<String> {
+        let addresses = self.schedulers.iter().filter_map(SchedulerHandle::postgres_addr);
+        addresses.map(|address| format!("postgresql://ancho@{address}/ancho")).collect()
     }
 
     /// A client of the first scheduler.

@@ -61,6 +61,34 @@ fn a_verifier_has_its_stored_form() {
 }
 
 #[test]
+fn users_see_and_stop_only_what_their_own_sessions_do() {
+    run(async {
+        const OTHERS: &str = "SELECT usename, state, query FROM pg_stat_activity WHERE usename <> current_user \
+                              AND application_name = 'listed'";
+        let _turn = turns::shared().await?;
+        let server = Server::start(1, 1, LIMIT).await?;
+        let admin = connect(&server.postgres_url("admin", ADMIN_PASSWORD)).await?;
+        admin.batch_execute("CREATE USER ann PASSWORD 'first' ROLE write").await?;
+        let ann = connect(&server.postgres_url("ann", "first")).await?;
+        for client in [&admin, &ann] {
+            rows(client, "SET application_name = listed").await?;
+        }
+        assert_eq!(rows(&ann, OTHERS).await?, ["admin|NULL|<insufficient privilege>"]);
+        let stop =
+            |user: &str| format!("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{user}'");
+        assert_eq!(sqlstate(&ann, &stop("admin")).await, "42501");
+        rows(&ann, "SELECT 'mine'").await?;
+        assert_eq!(rows(&admin, OTHERS).await?, ["ann|idle|SELECT 'mine'"]);
+        assert_eq!(rows(&admin, &stop("ann")).await?, ["t"]);
+        assert!(rows(&ann, "SELECT 1").await.is_err());
+        assert!(std::fs::read_to_string(server.files.with_file_name("audit.log"))?.contains("pg_terminate_backend"));
+        drop(admin);
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
 fn scram_checks_the_stored_verifier() {
     run(async {
         let _turn = turns::shared().await?;

@@ -23,6 +23,8 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("SET application_name = 'matrix'", User, Succeeds),
     ("SHOW timezone", User, Succeeds),
     ("KILL QUERY 'none'", User, IsAnswered),
+    ("LOCK TABLE t", User, IsAnswered),
+    ("SELECT pg_try_advisory_xact_lock(1), count(*) FROM pg_stat_activity", User, Succeeds),
     ("SELECT * FROM t", Read, Succeeds),
     ("SELECT (SELECT max(a) FROM t) AS a", Read, Succeeds),
     ("DESCRIBE t", Read, Succeeds),
@@ -148,7 +150,13 @@ pub(super) async fn check(matrix: &mut Matrix, files: &Path) -> Result<()> {
     {
         matrix.check(&way, Write, Succeeds).await?;
     }
-    for (sql, needs) in [(transaction, Write), ("BEGIN; DECLARE c CURSOR FOR SELECT * FROM t; FETCH c", Read)] {
+    for (sql, needs) in [
+        (transaction, Write),
+        ("BEGIN; DECLARE c CURSOR FOR SELECT * FROM t; FETCH c", Read),
+        ("BEGIN; LOCK t IN ACCESS SHARE MODE; COMMIT", Read),
+        ("BEGIN; LOCK t; COMMIT", Write),
+        ("DO $$ BEGIN DELETE FROM t WHERE a = 2; END $$", Write),
+    ] {
         matrix.check(&Call::Postgres(sql.to_owned()), needs, Succeeds).await?;
     }
     for (sql, needs) in [("COPY t TO STDOUT", Read), ("COPY t FROM STDIN", Write)] {

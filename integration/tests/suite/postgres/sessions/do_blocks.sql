@@ -1,0 +1,32 @@
+CREATE TABLE t (k INT PRIMARY KEY, v TEXT)
+DO $$ BEGIN INSERT INTO t VALUES (1, 'a;'); NULL; UPDATE t SET v = CASE WHEN k = 1 THEN v || 'b' END; END $$
+DO $body$ BEGIN INSERT INTO t VALUES (2, $$c$$); INSERT INTO t VALUES (1, 'd'); END; $body$ LANGUAGE plpgsql
+SELECT * FROM t
+-- Handlers
+DO $$ BEGIN ALTER TABLE t ADD CONSTRAINT positive CHECK (k > 0); EXCEPTION WHEN duplicate_object THEN null; END $$
+DO $$ BEGIN ALTER TABLE t ADD CONSTRAINT positive CHECK (k > 0); EXCEPTION WHEN duplicate_object THEN null; END $$
+DO $$ BEGIN CREATE TYPE mood AS ENUM ('ok'); EXCEPTION WHEN duplicate_object THEN null; END $$
+DO $$ BEGIN CREATE TYPE mood AS ENUM ('ok'); EXCEPTION WHEN duplicate_object THEN RAISE NOTICE '%, skipping', SQLERRM USING ERRCODE = SQLSTATE; END $$
+DO $$ BEGIN CREATE TABLE t (k INT); EXCEPTION WHEN duplicate_object THEN null; END $$
+DO $$ BEGIN INSERT INTO t VALUES (2, 'e'); BEGIN INSERT INTO t VALUES (3, 'f'); INSERT INTO t VALUES (1, 'g'); EXCEPTION WHEN undefined_table OR unique_violation THEN INSERT INTO t VALUES (4, 'h'); END; END $$
+DO $$ BEGIN INSERT INTO t VALUES (5, 'i'); BEGIN INSERT INTO t VALUES (-1, 'j'); EXCEPTION WHEN SQLSTATE '23505' THEN NULL; END; EXCEPTION WHEN integrity_constraint_violation THEN DELETE FROM t WHERE k = 2; END $$
+DO $$ BEGIN PERFORM 1 / 0; EXCEPTION WHEN OTHERS THEN RAISE; END $$
+SELECT * FROM t ORDER BY k
+-- Conditions
+DO $$ BEGIN IF NOT EXISTS (SELECT 1 FROM information_schema.columns WHERE table_name = 't' AND column_name = 'w') THEN ALTER TABLE t ADD w INT; END IF; END $$
+DO $$ BEGIN IF NOT EXISTS (SELECT 1 FROM information_schema.columns WHERE table_name = 't' AND column_name = 'w') THEN ALTER TABLE t ADD w INT; END IF; END $$
+DO 'BEGIN IF NULL THEN UPDATE t SET w = 1; ELSIF (SELECT count(*) FROM t) = 2 AND CASE WHEN true THEN true END THEN UPDATE t SET w = 2, v = ''k''; RETURN; ELSE UPDATE t SET w = 3; END IF; DELETE FROM t; END'
+DO LANGUAGE plpgsql $$ BEGIN EXECUTE 'INSERT INTO ' || quote_ident('t') || ' VALUES (6)'; END $$
+DO $$ BEGIN DELETE FROM t; IF EXISTS (SELECT 1 FROM pg_class WHERE relname = 't') THEN RAISE EXCEPTION 'found % of 100%%', 1 + 1; END IF; END $$
+SELECT * FROM t ORDER BY k
+-- In a transaction
+BEGIN; DO $$ BEGIN DELETE FROM t; END $$; SELECT count(*) FROM t; ROLLBACK; SELECT count(*) FROM t
+BEGIN; DO $$ BEGIN DELETE FROM t; RAISE 'no'; END $$
+COMMIT; SELECT count(*) FROM t
+-- Mistakes
+DO $$ BEGIN DELETE FROM t END $$
+DO $$ BEGIN IF true THEN NULL; END $$
+DO $$ BEGIN NULL; EXCEPTION WHEN bad_luck THEN NULL; END $$
+DO $$ BEGIN RAISE NOTICE '%'; END $$
+DO
+SELECT count(*) FROM t

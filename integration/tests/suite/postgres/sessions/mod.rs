@@ -1,0 +1,228 @@
+//! Settings, locks, `pg_stat_activity`, temporary tables and `DO` blocks.
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use ancho_integration::{
+    client::first_column, cluster::in_process::ClusterBuilder, postgres::Postgres, run, turns, wait_until,
+};
+use anyhow::{Context, Result, ensure};
+use tokio::task::JoinHandle;
+use tokio_postgres::{Client, NoTls};
+
+use super::{
+    harness::{connect, rows, sqlstate},
+    transactions::compare,
+};
+
+const LIMIT: Duration = Duration::from_secs(30);
+const MODES: [&str; 8] = [
+    "ACCESS SHARE",
+    "ROW SHARE",
+    "ROW EXCLUSIVE",
+    "SHARE UPDATE EXCLUSIVE",
+    "SHARE",
+    "SHARE ROW EXCLUSIVE",
+    "EXCLUSIVE",
+    "ACCESS EXCLUSIVE",
+];
+
+/// Starts a query. Its answer is its rows or its SQLSTATE.
+fn start(client: &Arc<Client>, sql: &str) -> JoinHandle<String> {
+    let (client, sql) = (Arc::clone(client), sql.to_owned());
+    tokio::spawn(async move {
+        match rows(&client, &sql).await {
+            Ok(rows) => format!("{rows:?}"),
+            Err(error) => error.code().map_or_else(|| error.to_string(), |state| state.code().to_owned()),
+        }
+    })
+}
+
+async fn wait_for(client: &Client, sql: &str, wanted: &str) -> Result<()> {
+    wait_until(sql, LIMIT, || async move { Ok((rows(client, sql).await? == [wanted]).then_some(())) }).await
+}
+
+async fn wait_for_waiter(client: &Client, process_id: &str) -> Result<()> {
+    wait_for(client, &format!("SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = {process_id}"), "1").await
+}
+
+async fn process_id(client: &Client) -> Result<String> {
+    Ok(rows(client, "SELECT pg_backend_pid()").await?.concat())
+}
+
+/// The answers to a script of the sessions a, b and c, whose clients follow that of an observer.
+async fn play(script: &str, clients: Vec<Client>) -> Result<Vec<String>> {
+    let mut clients = clients.into_iter().map(Arc::new);
+    let (observer, mut sessions) = (clients.next().context("an observer")?, BTreeMap::new());
+    for (name, client) in ["a", "b", "c"].into_iter().zip(clients) {
+        sessions.insert(name, (process_id(&client).await?, client));
+    }
+    let (mut waiting, mut answers) = (BTreeMap::new(), Vec::new());
+    for line in script.lines().filter(|line| !line.starts_with('#')) {
+        let sql =
+            sessions.iter().fold(line[2..].to_owned(), |sql, (name, (id, _))| sql.replace(&format!("@{name}"), id));
+        let (id, client) = &sessions[&line[..1]];
+        let query = match &line[1..2] {
+            "&" => {
+                waiting.insert(id, start(client, &sql));
+                wait_for_waiter(&observer, id).await.context(line.to_owned())?;
+                continue;
+            }
+            "<" => waiting.remove(id).context("nothing waits")?,
+            _ => start(client, &sql),
+        };
+        answers.push(format!("{line} => {}", tokio::time::timeout(LIMIT, query).await.context(line.to_owned())??));
+    }
+    Ok(answers)
+}
+
+#[test]
+fn locks_across_schedulers_give_the_answers_of_postgresql() {
+    run(async {
+        let mut script = vec!["a CREATE TABLE m (k INT)".to_owned()];
+        for held in MODES {
+            script.push(format!("a BEGIN; LOCK m IN {held} MODE"));
+            for wanted in MODES {
+                script.extend([format!("b BEGIN; LOCK m IN {wanted} MODE NOWAIT"), "b ROLLBACK".to_owned()]);
+            }
+            script.push("a COMMIT".to_owned());
+        }
+        let script = format!("{}\n{}", script.join("\n"), include_str!("locks.txt"));
+        let _turn = turns::shared().await?;
+        let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().schedulers(3).start(), Postgres::start())?;
+        let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+        for url in cluster.postgres_urls().iter().cycle().take(4) {
+            ours.push(connect(url).await?);
+            theirs.push(postgres.connect().await?);
+        }
+        let (found, wanted) = tokio::try_join!(play(&script, ours), play(&script, theirs))?;
+        let different = found.iter().zip(&wanted).filter(|(found, wanted)| found != wanted);
+        let differences: Vec<_> = different.map(|(found, wanted)| format!("{found}\n  PostgreSQL: {wanted}")).collect();
+        ensure!(differences.is_empty(), "{}", differences.join("\n"));
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn settings_give_the_answers_of_postgresql() {
+    run(compare(include_str!("settings.sql")));
+}
+
+#[test]
+fn temporary_tables_give_the_answers_of_postgresql() {
+    run(compare(include_str!("temporary.sql")));
+}
+
+#[test]
+fn do_blocks_give_the_answers_of_postgresql() {
+    run(compare(include_str!("do_blocks.sql")));
+}
+
+#[test]
+fn a_write_from_before_a_lock_commits_after_it() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().start().await?;
+        let (holder, writer) = (connect(&cluster.postgres_url()).await?, connect(&cluster.postgres_url()).await?);
+        let (id, writer) = (process_id(&writer).await?, Arc::new(writer));
+        rows(&holder, "CREATE TABLE t (k INT)").await?;
+        rows(&writer, "BEGIN; INSERT INTO t VALUES (1)").await?;
+        rows(&holder, "BEGIN; LOCK t IN SHARE MODE").await?;
+        let commit = start(&writer, "COMMIT");
+        wait_for_waiter(&holder, &id).await?;
+        ensure!(first_column(&cluster.client()?.query("SELECT count(*) FROM t").await?)? == ["0"]);
+        rows(&holder, "COMMIT").await?;
+        ensure!(commit.await? == "[]" && rows(&holder, "SELECT * FROM t").await? == ["1"]);
+
+        // `COPY` takes no lock, and waits at its commit.
+        rows(&holder, "BEGIN; LOCK t IN SHARE MODE").await?;
+        rows(&writer, "SET lock_timeout = '50ms'").await?;
+        let mut copy = std::pin::pin!(writer.copy_in::<_, bytes::Bytes>("COPY t FROM STDIN").await?);
+        futures::SinkExt::send(&mut copy, bytes::Bytes::from_static(b"2\n")).await?;
+        let error = copy.finish().await.err().context("the copy was committed")?;
+        ensure!(error.code().is_some_and(|state| state.code() == "55P03"), "{error:?}");
+        drop((holder, writer));
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn idle_sessions_end_and_lose_their_locks() {
+    run(async {
+        const COUNT: &str = "SELECT count(*) FROM pg_locks";
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().start().await?;
+        let observer = connect(&cluster.postgres_url()).await?;
+        for (sql, state) in [
+            ("BEGIN; SELECT pg_advisory_xact_lock(1); SET idle_in_transaction_session_timeout = 50", "25P03"),
+            ("SELECT pg_advisory_lock(1); SET idle_session_timeout = 50", "57P05"),
+        ] {
+            let url = format!("{}?options=-c%20work_mem%3D1GB%20-c%20app.tenant%3Da", cluster.postgres_url());
+            let (client, connection) = tokio_postgres::connect(&url, NoTls).await?;
+            let connection = tokio::spawn(connection);
+            let reset = "SET app.tenant = b; RESET ALL; SHOW work_mem; SHOW app.tenant";
+            ensure!(rows(&client, reset).await? == ["1GB", "a"]);
+            rows(&client, sql).await?;
+            let error = connection.await?.err().context("the connection ended without an error")?;
+            ensure!(error.code().is_some_and(|found| found.code() == state), "{error:?}");
+            wait_for(&observer, COUNT, "0").await?;
+        }
+        let unused = connect(&cluster.postgres_url()).await?;
+        wait_for(&observer, "SELECT state FROM pg_stat_activity WHERE query = ''", "idle").await?;
+        ensure!(sqlstate(&unused, "SELECT pg_terminate_backend(pg_backend_pid())").await == "57P01");
+
+        let client = cluster.client()?;
+        let open = client.begin().await?;
+        open.query("SELECT pg_advisory_xact_lock(1)").await?;
+        ensure!(rows(&observer, COUNT).await? == ["1"]);
+        client.update("SET idle_in_transaction_session_timeout = 200").await?;
+        open.query("SELECT 1").await?;
+        wait_for(&observer, COUNT, "0").await?;
+        ensure!(open.commit().await.is_err());
+        drop(observer);
+        cluster.stop().await
+    });
+}
+
+mod full {
+    use ancho_integration::{cluster::processes::ProcessBuilder, ports::free_port};
+
+    use super::*;
+
+    #[test]
+    fn a_scheduler_that_is_killed_or_paused_loses_its_locks() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let mut cluster = ProcessBuilder::default().schedulers(3).executors(1).start().await?;
+            let mut urls = Vec::new();
+            for scheduler in 0..3 {
+                let port = free_port()?.to_string();
+                cluster.stop_scheduler(scheduler).await?;
+                cluster.set_scheduler_flag(scheduler, "--postgres-port", Some(&port));
+                cluster.start_scheduler(scheduler)?;
+                cluster.wait_scheduler_ready(scheduler).await?;
+                urls.push(format!("postgresql://ancho@127.0.0.1:{port}/ancho"));
+            }
+            let leader = cluster.wait_leader(LIMIT).await?;
+            let [second, third] = [(leader + 1) % 3, (leader + 2) % 3];
+            let (killed, paused) = (connect(&urls[leader]).await?, Arc::new(connect(&urls[second]).await?));
+            let last = connect(&urls[third]).await?;
+            rows(&last, "SET lock_timeout = '60s'; SELECT pg_advisory_lock(2)").await?;
+            rows(&killed, "SELECT pg_advisory_lock(1)").await?;
+            let (id, waiter) = (process_id(&paused).await?, start(&paused, "SELECT pg_advisory_lock(1)"));
+            wait_for_waiter(&last, &id).await?;
+            cluster.kill_scheduler(leader)?;
+            ensure!(tokio::time::timeout(2 * LIMIT, waiter).await?? == r#"[""]"#);
+            // The locks of the others have outlasted the election.
+            ensure!(rows(&paused, "SELECT pg_try_advisory_lock(2)").await? == ["f"]);
+            cluster.start_scheduler(leader)?;
+            cluster.wait_scheduler_ready(leader).await?;
+
+            cluster.pause_scheduler(second, true)?;
+            rows(&last, "SELECT pg_advisory_lock(1)").await?;
+            cluster.pause_scheduler(second, false)?;
+            let is_closed = || std::future::ready(Ok(paused.is_closed().then_some(())));
+            wait_until("the former holder is disconnected", LIMIT, is_closed).await?;
+            drop(last);
+            cluster.stop().await
+        });
+    }
+}
