@@ -65,7 +65,7 @@ pub(crate) enum Written {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Mentions {
     pub(crate) names: BTreeSet<String>,
-    /// What stood before a dot, and was taken for the table.
+    /// What stood before the first dot, which may be a struct column.
     pub(crate) qualifiers: BTreeSet<String>,
     /// The table's name and aliases, which stand for a whole row unless a column is called so.
     pub(crate) rows: BTreeSet<String>,

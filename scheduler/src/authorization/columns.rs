@@ -1,14 +1,13 @@
 //! The columns that a write sets in its table, and those that it reads from that table.
 //!
 //! Its plan scans whole rows, so this is read off the syntax tree. In doubt, a name counts as a column.
-use std::{collections::BTreeSet, fmt::Display, ops::ControlFlow};
+use std::{fmt::Display, ops::ControlFlow};
 
 use ancho_common::{
     sql_text::{Token, significant},
     walk::{Walk, walk_expressions},
 };
 use ancho_control::state::TableName;
-use ancho_planner::catalog::CATALOG;
 use datafusion::logical_expr::sqlparser::ast::{
     Assignment, AssignmentTarget, ConflictTarget, Expr, FromTable, Ident, Insert, MergeInsertExpr, MergeInsertKind,
     ObjectName, OnConflictAction, OnInsert, OutputClause, Query, SelectItem, SetExpr, Statement as Sql, TableFactor,
@@ -123,16 +122,13 @@ pub(super) fn read_by_change(change: &Sql, whole: &Sql, table: &TableName) -> Me
 }
 
 struct Reader {
-    /// How a reference to a column of the table can begin.
-    qualifiers: BTreeSet<String>,
     found: Mentions,
 }
 
 impl Reader {
     fn new(table: &TableName, aliases: impl Iterator<Item = String>) -> Self {
-        let rows: BTreeSet<String> = aliases.chain([table.table.to_lowercase()]).collect();
-        let qualifiers = rows.iter().cloned().chain([table.schema.to_lowercase(), CATALOG.to_owned()]).collect();
-        Self { qualifiers, found: Mentions { rows, ..Mentions::default() } }
+        let rows = aliases.chain([table.table.to_lowercase()]).collect();
+        Self { found: Mentions { rows, ..Mentions::default() } }
     }
 
     fn add_names(&mut self, node: &impl Walk) {
@@ -146,17 +142,13 @@ impl Reader {
         });
     }
 
-    /// The first part may be a struct column, another table or this one.
+    /// The first part may be a struct column, a schema, another table or this one.
     fn add_path(&mut self, parts: &[Ident]) {
-        let mut names = parts.iter().map(lower).peekable();
-        while let Some(name) = names.next() {
-            let is_qualifier = self.qualifiers.contains(&name) && names.peek().is_some();
-            if !is_qualifier {
-                self.found.names.insert(name);
-                return;
-            }
-            self.found.qualifiers.insert(name);
-        }
+        let names: Vec<String> = parts.iter().map(lower).collect();
+        self.found.qualifiers.extend(names.first().cloned());
+        let after_table = names.windows(2).filter(|pair| self.found.rows.contains(&pair[0])).map(|pair| &pair[1]);
+        let whole_row = names.last().filter(|last| self.found.rows.contains(*last));
+        self.found.names.extend(after_table.chain(whole_row).cloned().collect::<Vec<_>>());
     }
 
     fn add_returned(&mut self, item: &SelectItem) {

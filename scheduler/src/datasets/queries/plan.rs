@@ -73,7 +73,11 @@ pub(crate) fn reader(engine: &StatementContext, spec: &DatasetSpec) -> Statement
 /// The owner in the definition, unless the view was handed over or that user was renamed.
 fn current_owner(state: &ClusterState, spec: &DatasetSpec, defined: Option<QueryOwner>) -> Option<QueryOwner> {
     let stored = |name: &str, id: &str| QueryOwner { name: name.to_owned(), id: id.to_owned(), role: None };
-    let is_defined = |name: &&str| defined.as_ref().is_some_and(|owner| owner.name == *name);
+    let is_defined = |name: &&str| {
+        defined
+            .as_ref()
+            .is_some_and(|owner| owner.name == *name && state.user(name).is_none_or(|user| user.id == owner.id))
+    };
     match state.assigned_owner(&TableName::of_dataset(&spec.name)).filter(|name| !is_defined(name)) {
         Some(ancho_common::identity::ADMIN) => None,
         Some(name) => Some(stored(name, state.user(name).map_or(name, |user| user.id.as_str()))),
