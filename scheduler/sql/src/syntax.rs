@@ -7,7 +7,7 @@ use ancho_core::{
     walk::{Walk, walk_expressions},
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Value,
+    BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Value,
 };
 
 pub(crate) fn argument(expr: Expr) -> FunctionArg {
@@ -78,4 +78,9 @@ pub(crate) fn is_subquery(written: &Expr) -> bool {
             | InSubquery { .. }
             | Expr::Function(Function { args: FunctionArguments::Subquery(_), .. })
     )
+}
+
+/// Whether it is PostgreSQL's `CHAR` without a length, which its dumps write in casts.
+pub(crate) fn is_bpchar(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Custom(name, sizes) if sizes.is_empty() && name.to_string().eq_ignore_ascii_case("bpchar"))
 }

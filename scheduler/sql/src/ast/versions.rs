@@ -153,6 +153,7 @@ fn is_v4_field(field: &str) -> bool {
 fn is_v4_type(data_type: &DataType) -> bool {
     json::element_type(data_type).is_some()
         || binary_names::occur_in(data_type)
+        || crate::syntax::is_bpchar(data_type)
         || element_by_name(data_type).is_some()
         || Precision::from_sql(data_type).is_some()
         || matches!(data_type, DataType::Array(ArrayElemTypeDef::SquareBracket(item, _)) if is_v4_type(item))

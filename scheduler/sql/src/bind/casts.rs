@@ -61,6 +61,10 @@ impl Binder<'_> {
                 let value = self.adapted(Expr::Cast(Cast::new_from_field(Box::new(lit(text)), to)), scope)?;
                 Ok(rounded_to(value, precision))
             }
+            ast::Expr::Cast { expr, data_type, .. } if self.is_postgresql() && syntax::is_bpchar(data_type) => {
+                let value = self.expr(expr, scope)?;
+                self.cast_for_function(value, &ast::DataType::Char(None), scope)
+            }
             ast::Expr::Cast { kind, expr, data_type, array: false, format: None } => {
                 let is_decimal = matches!(data_type, ast::DataType::Numeric(_) | ast::DataType::Decimal(_));
                 let quoted = if is_decimal && self.is_postgresql() { quoted_long_number(expr) } else { None };

@@ -13,6 +13,7 @@ pub mod identity;
 #[doc(hidden)]
 pub mod like;
 pub mod precedence;
+mod qualified_operators;
 mod quantified_values;
 pub(crate) mod query_forms;
 #[doc(hidden)]
@@ -104,7 +105,7 @@ fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     let tokens = subscript_targets::rewritten(builtin_names::rewritten(tokens));
     let tokens = asof_join::marked(identity::rewritten(alter_table::rewritten(definitions::prepared(tokens))))?;
     let tokens = frame_exclusion::moved(spellings::rewritten(tokens));
-    Ok(query_forms::rewritten(quantified_values::wrapped(tokens)))
+    Ok(query_forms::rewritten(quantified_values::wrapped(qualified_operators::rewritten(tokens))))
 }
 
 fn parser_over(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {

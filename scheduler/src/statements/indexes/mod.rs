@@ -216,6 +216,16 @@ impl IndexChange {
             }
             return if if_exists { Ok(0) } else { Err(missing()) };
         };
+        if let Self::Rename(to) = self
+            && !table.primary_key.is_empty()
+            && table.key_name() == index.table
+        {
+            let id = table.id;
+            let rename = |engine: StatementContext| {
+                async move { engine.rename_constraint(id, &index.table, to).await.map(|()| 0) }.boxed()
+            };
+            return engine.atomically(caller, rename).await;
+        }
         let apply = |state: &ClusterState, table: &Table, change: &mut ConstraintChange| {
             if table.has_index(&index.table) { self.apply(state, table, change, &index.table) } else { Err(missing()) }
         };
@@ -298,9 +308,6 @@ fn comment_on_constraint(
 /// A constraint has the name of its index.
 fn rename(state: &ClusterState, table: &Table, change: &mut ConstraintChange, name: &str, to: &str) -> Result<()> {
     check_name(to)?;
-    if !table.primary_key.is_empty() && table.key_name() == name {
-        return Err(Error::unsupported("ALTER INDEX cannot rename a primary key; use ALTER TABLE … RENAME CONSTRAINT"));
-    }
     let (full, all) = (TableName { schema: table.name.schema.clone(), table: to.to_owned() }, &mut change.constraints);
     let is_unique = all.unique().any(|(own, _)| own == name);
     if table_of(state, &full).is_some() || state.has_relation(&full) || (is_unique && all.named.contains_key(to)) {

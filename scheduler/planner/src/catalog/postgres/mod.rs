@@ -4,8 +4,8 @@
 mod access_lists;
 pub mod connection;
 mod dead_branches;
-mod default_text;
 mod dependencies;
+mod expression_text;
 mod functions;
 mod granted;
 mod indexes;

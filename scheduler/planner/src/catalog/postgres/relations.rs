@@ -4,6 +4,7 @@ use ancho_control::state::{ClusterState, Comments, Owned, Table, TableName, deta
 use arrow::datatypes::Schema;
 
 use super::{
+    expression_text::{of_default, plain, unwrapped},
     indexes, layouts,
     model::{Catalog, Column, Constraint, DATABASE_OWNER, FIRST_HASHED_OID, FIRST_USER_OID, Kind, Relation, Rule},
 };
@@ -112,7 +113,7 @@ impl Catalog {
                 continue;
             }
             let (rule, index) = match stored.check {
-                Some(sql) => (Rule::Check(written(&sql)), 0),
+                Some(sql) => (Rule::Check(plain(unwrapped(&written(&sql)))), 0),
                 None if forms.contains_key(&name) => continue,
                 None => {
                     (Rule::Unique, self.add_index(&new, &name, IndexForm::plain(&stored.columns), Some(Rule::Unique)))
@@ -120,6 +121,10 @@ impl Catalog {
             };
             let (columns, is_validated) = (stored.columns, stored.validated);
             self.add_constraint(Constraint { name, table: oid, columns, index, is_validated, is_enforced: true, rule });
+        }
+        for column in &mut new.columns {
+            column.default = column.default.take().map(|sql| of_default(&plain(&sql), column.pg_type));
+            column.generated = column.generated.as_deref().map(plain);
         }
         self.add(new);
         Ok(())

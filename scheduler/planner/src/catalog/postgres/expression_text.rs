@@ -1,13 +1,47 @@
-//! Defaults that are constants, as PostgreSQL prints them. Migration tools compare that text with their models.
+//! Stored expressions as PostgreSQL would print them. Dumps contain that text, and migration tools compare it with their
+//! models.
 use ancho_common::{
+    dialect::NUMERIC_SCALE,
     postgres::{Base, PgType},
-    sql_text::significant,
+    sql_text::{Kind, Scanner, significant},
 };
 
 const CLOCKS: [&str; 5] = ["CURRENT_TIMESTAMP", "CURRENT_DATE", "CURRENT_TIME", "LOCALTIMESTAMP", "LOCALTIME"];
 
+/// An expression without the spellings that storing it has added.
+pub(super) fn plain(sql: &str) -> String {
+    let numeric = format!("NUMERIC(76,{NUMERIC_SCALE})");
+    let (mut text, mut from) = (String::new(), 0);
+    for token in Scanner::DEFAULT.tokens(sql).filter(|token| token.kind != Kind::Quoted) {
+        let added = [(numeric.as_str(), "numeric"), ("ancho_jsonb(", "(")];
+        if let Some((spelling, plain)) =
+            added.into_iter().find(|(spelling, _)| sql[token.start..].starts_with(spelling))
+        {
+            text.extend([&sql[from..token.start], plain]);
+            from = token.start + spelling.len();
+        }
+    }
+    text + &sql[from..]
+}
+
+/// An expression without the parentheses around it.
+pub(super) fn unwrapped(mut sql: &str) -> &str {
+    while let Some(inner) = sql.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')) {
+        let mut depth = 0;
+        let is_balanced = significant(inner).all(|token| {
+            depth += i32::from(token.is("(")) - i32::from(token.is(")"));
+            depth >= 0
+        });
+        if !is_balanced {
+            break;
+        }
+        sql = inner;
+    }
+    sql
+}
+
 /// The text of a default for a column of this type. Anything but a constant or a clock stays as it was written.
-pub(super) fn shown(sql: &str, column: PgType) -> String {
+pub(super) fn of_default(sql: &str, column: PgType) -> String {
     let upper = sql.to_ascii_uppercase();
     match upper.as_str() {
         "TRUE" | "FALSE" | "NOW()" => sql.to_ascii_lowercase(),
