@@ -66,6 +66,7 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::Snapshot(statement) => statement.needs(of_catalog)?,
         Statement::Catalog(statement) => of_catalog(statement)?,
         Statement::Function(statement) => of_function(statement, state),
+        Statement::Object(statement) => statement.needs(),
         Statement::Grant(statement) => statement.needs(state)?,
         Statement::Role(statement) => statement.needs(),
         Statement::Policy(statement) => vec![Need::Policies(statement.table.clone())],
@@ -106,7 +107,9 @@ pub(super) fn event(statement: &Statement) -> Option<&'static str> {
         Statement::CreateTable(_) | Statement::DropTable { .. } | Statement::AlterTable(_) | Statement::Catalog(_) => {
             Some(DDL)
         }
-        Statement::DiscardPending(_) | Statement::Function(_) | Statement::Policy(_) => Some(DDL),
+        Statement::DiscardPending(_) | Statement::Function(_) | Statement::Object(_) | Statement::Policy(_) => {
+            Some(DDL)
+        }
         Statement::Snapshot(statement) => Some(if statement.is_ddl() { DDL } else { "snapshot" }),
         Statement::Grant(_) => Some("grant"),
         Statement::Role(statement) if matches!(**statement, RoleStatement::Owner(_)) => Some(DDL),

@@ -80,7 +80,7 @@ pub async fn create_request(
     let declarations = Declarations::take(&mut create)?;
     let written: Vec<_> = create.columns.iter().map(|column| column.data_type.clone()).collect();
     let arrow_types = arrow_types::take(&mut create)?;
-    create.columns.iter_mut().for_each(text_columns::replace_type);
+    create.columns.iter_mut().for_each(|column| text_columns::replace_type(session, column));
     let statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
     let typed = with_parameter_types(session, &statement, parameters);
     let plan = files::plan(typed.as_deref().unwrap_or(session), statement).await?;

@@ -12,6 +12,7 @@ use crate::context::StatementContext;
 /// One slice for each module that has such functions.
 #[rustfmt::skip]
 static ALL: &[&[Effect]] = &[
+    super::objects::functions::EFFECTS,
     super::locks::advisory::EFFECTS,
     super::settings::set_config::EFFECTS,
     super::signals::EFFECTS,

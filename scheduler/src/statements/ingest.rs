@@ -96,7 +96,13 @@ impl StatementContext {
         caller: &Caller,
     ) -> Result<u64> {
         let log = self.transaction().and_then(|transaction| transaction.log());
-        let writer = self.writer().with_log(log).with_draws(draws).with_policy(self.ingestion_policy(state, table)?);
+        let view = self.transaction().filter(|own| own.is_defining()).map(|_| Arc::new(state.clone()));
+        let writer = self
+            .writer()
+            .with_log(log)
+            .with_draws(draws)
+            .with_view(view)
+            .with_policy(self.ingestion_policy(state, table)?);
         let Some(transaction) = self.transaction() else {
             return writer.ingest(state, table, rows, WriteKind::Append, caller).await;
         };

@@ -133,6 +133,7 @@ impl StatementContext {
             | Statement::Grant(_)
             | Statement::Workload(_)
             | Statement::Function(_)
+            | Statement::Object(_)
             | Statement::AlterTable(_) => (Arc::clone(&none), none),
         };
         let parameters = match statement {

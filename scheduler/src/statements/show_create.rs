@@ -18,7 +18,7 @@ use ancho_control::state::{
 use ancho_planner::catalog::{
     DEFAULT_SCHEMA,
     functions::{self, FunctionName},
-    object_name,
+    object_ids, object_name,
     scope::Scope,
 };
 use ancho_sql::{parse::parse_query, passes::of_query};
@@ -78,7 +78,7 @@ fn view_definition(view: &View) -> String {
             continue;
         }
         // `catalog.schema.table` says itself what it means.
-        if table.matches('.').count() >= 2 {
+        if table.matches('.').count() >= 2 || table.contains('\t') {
             continue;
         }
         text += &format!("-- {0} is {1}.{0}\n", identifier(table), identifier(schema));
@@ -140,6 +140,9 @@ fn definition(state: &ClusterState, table: &Table, states_local: bool) -> Result
         && let Some(key) = lines.iter_mut().find(|line| line.starts_with("PRIMARY KEY ("))
     {
         *key = format!("CONSTRAINT {} {key}", identifier(name));
+    }
+    for line in &mut lines {
+        *line = object_ids::with_names(state, line, &object_ids::name_outside_public, &object_ids::name_outside_public);
     }
     lines.extend(foreign_keys::elements(state, table));
     let mut text = format!("{} (\n  {}\n)", create("TABLE", &table.name), lines.join(",\n  "));

@@ -33,6 +33,7 @@ use super::{
     indexes::IndexStatement,
     inspect,
     materialized::Materialized,
+    objects::ObjectStatement,
     roles::{self, OwnerStatement, RoleStatement},
     settings::SettingStatement,
     snapshot_sql::SnapshotStatement,
@@ -85,6 +86,9 @@ pub enum Statement {
     /// `CREATE` and `DROP FUNCTION`.
     #[doc(hidden)]
     Function(Box<FunctionStatement>),
+    /// About sequences and enum types.
+    #[doc(hidden)]
+    Object(Box<ObjectStatement>),
     /// About row policies.
     #[doc(hidden)]
     Policy(Box<super::policies::PolicyStatement>),
@@ -140,6 +144,9 @@ impl Statement {
         }
         if let Some(statement) = OwnerStatement::parse(text, names)? {
             return Ok(statement);
+        }
+        if let Some(statement) = ObjectStatement::parse(text, names)? {
+            return Ok(Self::Object(Box::new(statement)));
         }
         match text.verb() {
             Verb::CreatePolicy | Verb::AlterPolicy | Verb::DropPolicy => super::policies::parse::statement(text, names),
@@ -382,6 +389,7 @@ impl Statement {
             | Self::Policy(_)
             | Self::Workload(_)
             | Self::Function(_)
+            | Self::Object(_)
             | Self::Snapshot(_) => StatementKind::Update,
         }
     }

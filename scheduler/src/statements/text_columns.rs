@@ -17,9 +17,23 @@ use datafusion::{
     logical_expr::sqlparser::ast::{ArrayElemTypeDef, ColumnDef, DataType as SqlType},
 };
 
+/// The enum type that is written, or the array of one.
+fn enum_type(session: &SessionState, written: &SqlType) -> Option<MarkedType> {
+    let (element, mark): (_, fn(u32) -> MarkedType) = match written {
+        SqlType::Array(ArrayElemTypeDef::SquareBracket(element, _)) => (element.as_ref(), MarkedType::EnumList),
+        other => (other, MarkedType::Enum),
+    };
+    let SqlType::Custom(name, modifiers) = element else { return None };
+    let name = ancho_sql::passes::reference_of(name).filter(|_| modifiers.is_empty())?;
+    ancho_planner::catalog::object_ids::enum_in(session, &name).map(|own| mark(own.id))
+}
+
 /// Replaces such a type in a column's definition by one that the planner knows.
-pub(super) fn replace_type(column: &mut ColumnDef) {
-    if json::element_type(&column.data_type).is_some() {
+pub(super) fn replace_type(session: &SessionState, column: &mut ColumnDef) {
+    let of_enum = enum_type(session, &column.data_type);
+    if let Some(MarkedType::Enum(_)) = of_enum {
+        column.data_type = SqlType::Varchar(None);
+    } else if of_enum.is_some() || json::element_type(&column.data_type).is_some() {
         column.data_type = SqlType::Array(ArrayElemTypeDef::SquareBracket(Box::new(SqlType::Varchar(None)), None));
     } else if let Some(precision) = Precision::from_sql(&column.data_type) {
         column.data_type = precision.unrounded();
@@ -33,6 +47,9 @@ pub(super) fn replace_type(column: &mut ColumnDef) {
 /// # Errors
 /// `Unsupported` while the cluster may have nodes that would not check its values.
 pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
+    if let own @ Some(_) = enum_type(session, written) {
+        return with_type(session, field, own);
+    }
     let field = with_type(session, field, TextType::from_sql(written).map(MarkedType::Text))?;
     let own = match (json::element_type(written), SqlDialect::of(session.config()).is_postgresql()) {
         (Some(Base::Jsonb), true) => Some(MarkedType::JsonbList),

@@ -52,6 +52,15 @@ impl StatementContext {
         Ok(i64::try_from(rows).unwrap_or(i64::MAX))
     }
 
+    /// Runs a statement that another one stands for.
+    pub(super) fn run_nested<'a>(
+        &'a self,
+        sql: &'a str,
+        caller: &'a Caller,
+    ) -> futures::future::BoxFuture<'a, Result<u64>> {
+        Box::pin(async move { self.for_request(&self.request).changed(&Text::new(sql), None, caller).await })
+    }
+
     async fn changed(&self, sql: &Text, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         let parts = dml::with::split(sql)?;
         let statement = self.parsed(parts.first().map_or(sql, |part| &part.sql)).await;
@@ -156,6 +165,10 @@ impl StatementContext {
                 let run = async |engine: Self| statement.run(&engine, caller).await;
                 self.undoable(statement.name(), run).await
             }
+            Statement::Object(statement) => {
+                let run = async |engine: Self| statement.run(&engine, caller).await;
+                self.undoable(statement.name(), run).await
+            }
             Statement::Snapshot(statement) => {
                 let run = async |engine: Self| statement.run(&engine, caller).await;
                 self.at_once(statement.name(), run).await
@@ -233,66 +246,6 @@ impl StatementContext {
             }
         })
         .await
-    }
-
-    /// `TRUNCATE a, b`, and `TRUNCATE … CASCADE` where it names all tables that it would reach.
-    async fn truncate_all(&self, truncate: &Change, caller: &Caller) -> Result<u64> {
-        let (each, state) = (&truncate.truncations().unwrap_or_default(), self.state().await?);
-        let names = each.iter().map(Change::table).collect::<Result<Vec<_>>>()?;
-        let is_reached = |table: &Arc<Table>| {
-            !names.contains(&table.name)
-                && state.foreign_keys(table.id).any(|(.., target)| names.contains(&target.name))
-        };
-        if truncate.cascades() && state.listed().any(is_reached) {
-            return Err(Error::unsupported(
-                "TRUNCATE … CASCADE follows no foreign key; name the referencing tables too",
-            ));
-        }
-        if let [only] = each.as_slice() {
-            return self.truncate(only, caller).await;
-        }
-        let all = |engine: Self| {
-            let all = async move {
-                let mut rows = 0;
-                for one in each {
-                    rows += engine.truncate(one, &caller.unnamed()).await?;
-                }
-                Ok::<u64, Error>(rows)
-            };
-            all.boxed()
-        };
-        self.atomically(caller, all).await
-    }
-
-    async fn truncate(&self, one: &Change, caller: &Caller) -> Result<u64> {
-        self.permit.lock().target = Some(one.table()?);
-        if one.restarts_identity() {
-            self.restart(one, caller).boxed().await
-        } else {
-            self.change(one, None, caller).boxed().await
-        }
-    }
-
-    /// `TRUNCATE … RESTART IDENTITY`.
-    async fn restart(&self, truncate: &Change, caller: &Caller) -> Result<u64> {
-        let (name, state) = (&truncate.table()?, self.state().await?);
-        let has_identity = !writable(&state, name)?.generation()?.identities.is_empty();
-        if has_identity && self.transaction().is_some() {
-            return Err(Error::unsupported(
-                "TRUNCATE … RESTART IDENTITY is not supported inside a transaction, or of several tables",
-            ));
-        }
-        let rows = Box::pin(self.change(truncate, None, caller)).await?;
-        if has_identity {
-            let restarted = self.write_attempts(|state, _| async move {
-                let command = super::constraints::alter::restart_command(&state, &*writable(&state, name)?)?;
-                Ok(self.define(command, &caller.unnamed()).await?)
-            });
-            restarted
-                .await
-                .map_err(|error| error.context("the table was emptied, but its identity was not restarted"))?;
-        }
-        Ok(rows)
     }
 
     async fn create_with_keys(

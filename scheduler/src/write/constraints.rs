@@ -34,6 +34,7 @@ use super::{
     fitting::Fitting,
     generated::Generator,
     keys::SeenKeys,
+    labels,
     outbox::Entries,
     unique::{Scope, WrittenKeys, enforced},
 };
@@ -87,13 +88,19 @@ pub(super) struct Guard {
 
 impl Writer {
     /// The guard of a write; `None` if the table has nothing to enforce.
-    pub(super) async fn guard(&self, table: &Table, kind: WriteKind<'_>, dialect: SqlDialect) -> Result<Option<Guard>> {
+    pub(super) async fn guard(
+        &self,
+        view: &Arc<ClusterState>,
+        table: &Table,
+        kind: WriteKind<'_>,
+        dialect: SqlDialect,
+    ) -> Result<Option<Guard>> {
         let ruled = self.rules.as_deref().map(|params| Table { params: params.clone(), ..table.clone() });
         let table = ruled.as_ref().unwrap_or(table);
         let constraints: Vec<(String, Constraint)> = table.constraints()?.named.into_iter().collect();
         let entries = Entries::of(table, kind)?;
         let (name, columns) = (table.name.shown(), &table.schema.0);
-        let generator = match Box::pin(self.generator(table, kind)).await? {
+        let generator = match Box::pin(self.generator(view, table, kind)).await? {
             Some(generator) => Some((generator, Fitting::new(&name, columns, columns)?)),
             None => None,
         };
@@ -101,13 +108,14 @@ impl Writer {
         let generated = generator.as_ref().map(|(generator, _)| generator.expressions.clone()).unwrap_or_default();
         let checks = RowChecks { generated, ..RowChecks::default() };
         let mut guard = Guard { table: name, generator, checks, seen: Vec::new(), keys: None, entries };
-        if constraints.is_empty() {
+        if constraints.is_empty() && !labels::has_enums(columns) {
             return Ok(needs_rows.then_some(guard));
         }
         // Not the statement's session, whose settings must not change what a constraint means.
-        let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
-        guard.checks.conditions =
-            Box::pin(conditions(&session, (table, columns.as_ref()), &constraints, dialect)).await?;
+        let (session, _running) = self.sessions()?.open(view, PlanOptions::default())?;
+        guard.checks.conditions = labels::conditions(&session, view, columns)?;
+        let checks = Box::pin(conditions(&session, (table, columns.as_ref()), &constraints, dialect)).await?;
+        guard.checks.conditions.extend(checks);
         let unique = enforced(table, &constraints);
         if kind.overwrites() || kind.fills() {
             for (name, columns) in unique {
@@ -127,16 +135,18 @@ impl Writer {
     /// The guard of an update of some columns. They are in no unique constraint, and no generated column depends on them.
     pub(super) async fn guard_of_columns(
         &self,
+        view: &Arc<ClusterState>,
         table: &Table,
         columns: &Schema,
         dialect: SqlDialect,
     ) -> Result<Option<Guard>> {
         let constraints: Vec<(String, Constraint)> = table.constraints()?.named.into_iter().collect();
-        if constraints.iter().all(|(_, constraint)| constraint.check.is_none()) {
+        if constraints.iter().all(|(_, constraint)| constraint.check.is_none()) && !labels::has_enums(columns) {
             return Ok(None);
         }
-        let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
-        let conditions = Box::pin(conditions(&session, (table, columns), &constraints, dialect)).await?;
+        let (session, _running) = self.sessions()?.open(view, PlanOptions::default())?;
+        let checks = Box::pin(conditions(&session, (table, columns), &constraints, dialect)).await?;
+        let conditions = [labels::conditions(&session, view, columns)?, checks].concat();
         let (table, checks) = (table.name.shown(), RowChecks { conditions, ..RowChecks::default() });
         Ok(Some(Guard { table, generator: None, checks, seen: Vec::new(), keys: None, entries: None }))
     }

@@ -1,9 +1,11 @@
 //! The identity values that a statement has drawn. When it runs again it uses them first, so that a retry leaves no gap.
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, ops::Range, sync::Arc};
 
 use ancho_common::ids::TableId;
 use ancho_control::state::Sequence;
+use ancho_frontend::session::Session;
 use ancho_planner::attempt::Attempt;
+use arrow::array::Int64Array;
 use parking_lot::Mutex;
 
 /// What must be unchanged for a value to be used again.
@@ -31,6 +33,8 @@ struct Blocks {
     used: Vec<Block>,
     /// In no row that can commit.
     spare: VecDeque<Block>,
+    /// By sequence, the value that each row of the latest batch drew.
+    rows: Vec<(u32, Int64Array)>,
 }
 
 /// Belongs to one retry loop, whose attempts run one after the other.
@@ -72,6 +76,21 @@ impl Draws {
     /// Notes newly drawn values as used.
     pub(super) fn record(&self, origin: Origin, first: i64, count: u32) {
         self.0.lock().used.push(Block { origin, first, count });
+    }
+
+    pub(super) fn note_rows(&self, sequence: u32, values: Int64Array) {
+        let rows = &mut self.0.lock().rows;
+        rows.retain(|(other, _)| *other != sequence);
+        rows.push((sequence, values));
+    }
+
+    /// Gives a session the last values that these rows of the latest batch drew. A group commit has those of several.
+    pub(crate) fn tell(&self, session: &Session, rows: Range<usize>) {
+        for (sequence, values) in self.0.lock().rows.iter().filter(|(_, values)| rows.end <= values.len()) {
+            if let Some(last) = values.slice(rows.start, rows.len()).iter().flatten().last() {
+                session.note_value(*sequence, last, true);
+            }
+        }
     }
 
     /// Up to `count` free values, in the order in which they were drawn. From now on, all are beyond `past`.

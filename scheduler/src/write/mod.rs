@@ -23,6 +23,7 @@ mod growing;
 pub(crate) mod held;
 pub(crate) mod journal_uploads;
 pub(crate) mod keys;
+pub(crate) mod labels;
 mod literal;
 pub mod load;
 mod locked;
@@ -39,6 +40,7 @@ pub(crate) mod replaced;
 mod reroute;
 mod rewind;
 mod send;
+pub(crate) mod sequences;
 pub(crate) mod serializable;
 mod small;
 mod staged;
@@ -184,6 +186,8 @@ pub struct Writer {
     reads: Option<Arc<Reads>>,
     /// The identity values of a statement that may run again.
     draws: Option<Arc<Draws>>,
+    /// The types and sequences that a transaction sees, for rows that come without a plan.
+    view: Option<Arc<ClusterState>>,
     /// Where the rest of an ingestion goes, once its table has gained partitions.
     grown: Option<Arc<std::sync::OnceLock<ancho_common::partition::PartitionSpec>>>,
     /// Of a transaction with savepoints.
@@ -227,6 +231,7 @@ impl Writer {
             copies: Copies::default(),
             reads: None,
             draws: None,
+            view: None,
             grown: None,
             log: None,
             definitions: None,
@@ -282,6 +287,19 @@ impl Writer {
     /// The same, which takes identity values from `draws` first, and notes new ones there.
     pub(crate) fn with_draws(self, draws: Option<Arc<Draws>>) -> Self {
         Self { draws, ..self }
+    }
+
+    pub(crate) fn with_view(self, view: Option<Arc<ClusterState>>) -> Self {
+        Self { view, ..self }
+    }
+
+    /// The state whose types and sequences a write uses.
+    pub(crate) fn view(&self, attempt: Option<&Attempt>) -> Arc<ClusterState> {
+        let planned = attempt.and_then(|attempt| {
+            attempt.session().config().get_extension::<ancho_planner::distribute::topology::Topology>()
+        });
+        let planned = planned.map(|topology| Arc::clone(&topology.state));
+        planned.or_else(|| self.view.clone()).unwrap_or_else(|| self.node.state())
     }
 
     pub(crate) fn with_copies(self, copies: Copies) -> Self {

@@ -97,6 +97,7 @@ impl Writer {
         caller: &Caller,
     ) -> PlanResult<Sent> {
         let newest = self.newest_partition(table.id);
+        let view = self.view(Some(attempt));
         let (mut are_keys_counted, mut from_here) = (false, false);
         let drawn = self.draws.as_deref().map(|draws| (draws, draws.mark()));
         let failure = loop {
@@ -106,8 +107,8 @@ impl Writer {
             let target = self.with_key_rule(new_target()?, caller);
             let (narrow, dialect) = (narrowed(&target, &input)?, caller.context().settings.dialect());
             let mut guard = match &narrow {
-                Some(narrow) => Box::pin(self.guard_of_columns(table, &narrow.schema, dialect)).await?,
-                None => Box::pin(self.guard(table, kind, dialect)).await?,
+                Some(narrow) => Box::pin(self.guard_of_columns(&view, table, &narrow.schema, dialect)).await?,
+                None => Box::pin(self.guard(&view, table, kind, dialect)).await?,
             };
             let sending = narrow.as_ref().unwrap_or(&target);
             let staged = Staged::new(self, &target);
@@ -183,7 +184,7 @@ impl Writer {
         let fitting = Fitting::new(&target.table, &given, &input_schema(table)?)?;
         let mut guard = match target.form {
             WriteForm::Deletes => None,
-            _ => Box::pin(self.guard(table, kind, caller.context().settings.dialect())).await?,
+            _ => Box::pin(self.guard(&self.view(None), table, kind, caller.context().settings.dialect())).await?,
         };
         let router = self.router(table, &target, delivery)?;
         let (staged, newest) = (Staged::new(self, &target), self.newest_partition(table.id));
@@ -306,7 +307,7 @@ impl Writer {
                 if let Some(added) = changes.added {
                     let mut added = fitting.fit(&added)?;
                     if let Some((generator, computed)) = guard.as_ref().and_then(|guard| guard.generator.as_ref()) {
-                        let completed = generator.complete(&added).await?;
+                        let completed = generator.complete(&added, caller).await?;
                         added = computed.fit(&completed)?;
                     }
                     if let Some(policy) = &self.policy {

@@ -413,7 +413,7 @@ impl ClusterState {
     /// # Errors
     /// `PermissionDenied`.
     pub fn check_read(&self, access: &Access, name: &TableName) -> Result<()> {
-        access.require(Privilege::Select, name)?;
+        access.require(Privilege::Select, name).or_else(|denial| self.check_read_sequence(access, name, denial))?;
         self.check_view_owners(access, name)
     }
 
@@ -423,8 +423,14 @@ impl ClusterState {
     /// `PermissionDenied`.
     #[doc(hidden)]
     pub fn check_read_some(&self, access: &Access, name: &TableName) -> Result<()> {
-        access.require_any_column(Privilege::Select, name)?;
+        let checked = access.require_any_column(Privilege::Select, name);
+        checked.or_else(|denial| self.check_read_sequence(access, name, denial))?;
         self.check_view_owners(access, name)
+    }
+
+    fn check_read_sequence(&self, access: &Access, name: &TableName, denial: Error) -> Result<()> {
+        self.sequence_named(name)
+            .map_or(Err(denial), |own| Self::check_sequence_use(access, &own, &[Privilege::Select]))
     }
 
     fn check_view_owners(&self, access: &Access, name: &TableName) -> Result<()> {

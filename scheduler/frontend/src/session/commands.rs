@@ -29,7 +29,8 @@ pub enum SessionCommand {
         is_local: bool,
     },
     ShowCustom(String),
-    /// Releases what no session holds: channels, plans or values of sequences.
+    DiscardSequences,
+    /// Releases what no session holds: channels or plans.
     Nothing,
 }
 
@@ -71,7 +72,8 @@ impl SessionCommand {
             },
             (Discard, [what]) if what.is("all") => Some(Self::DiscardAll),
             (Discard, [what]) if what.is("temp") || what.is("temporary") => Some(Self::DiscardTemporary),
-            (Discard, [what]) if what.is("plans") || what.is("sequences") => Some(Self::Nothing),
+            (Discard, [what]) if what.is("sequences") => Some(Self::DiscardSequences),
+            (Discard, [what]) if what.is("plans") => Some(Self::Nothing),
             (Unlisten, [what]) if what.is("*") || name(&[*what]).is_some() => Some(Self::Nothing),
             _ => None,
         };

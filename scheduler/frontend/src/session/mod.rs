@@ -9,6 +9,7 @@ pub mod activity;
 #[doc(hidden)]
 pub mod commands;
 mod cookie;
+mod drawn;
 mod isolation;
 #[doc(hidden)]
 pub mod listing;

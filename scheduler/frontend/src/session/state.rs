@@ -54,6 +54,7 @@ pub(super) struct State {
     /// What `RESET` returns to, where that is not the built-in default.
     pub defaults: BTreeMap<String, String>,
     pub prepared: BTreeMap<String, NamedStatement>,
+    pub drawn: super::drawn::Drawn,
     /// Counts changes, so that the newer of a session and its cookie wins.
     pub version: u64,
     pub last_used: Instant,
@@ -79,6 +80,7 @@ impl Session {
             settings: Settings::default(),
             defaults: BTreeMap::new(),
             prepared: BTreeMap::new(),
+            drawn: super::drawn::Drawn::default(),
             version: 0,
             last_used: Instant::now(),
             connection: None,

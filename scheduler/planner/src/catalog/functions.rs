@@ -228,7 +228,7 @@ impl VisitorMut for Calls<'_> {
     }
 }
 
-/// The bindings of the calls in the query of a new view, or in the body of a new function.
+/// The bindings of the calls and types in the query of a new view, or in the body of a new function.
 pub fn bind_calls(node: &mut impl Walk, state: &ClusterState, scope: &Scope) -> Bindings {
     let mut bindings = Bindings::new();
     let _ = node.walk_mut(&mut Calls(&mut |name, arity| {
@@ -238,11 +238,13 @@ pub fn bind_calls(node: &mut impl Walk, state: &ClusterState, scope: &Scope) -> 
             bindings.insert(call_key(name.written.schema(), name.written.table(), arity), function.name.schema.clone());
         }
     }));
+    super::object_ids::bind_types(node, state, scope, &mut bindings);
     bindings
 }
 
 /// Gives calls the schemas that they are bound to.
 pub(super) fn qualify(node: &mut impl Walk, bindings: &Bindings, also_public: bool) {
+    super::object_ids::qualify_types(node, bindings);
     if !has_calls(bindings) {
         return;
     }

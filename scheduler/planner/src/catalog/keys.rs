@@ -1,6 +1,8 @@
-//! What the binder asks of the cluster state: the primary keys that a query may rely on, SQL functions, and what policies read.
+//! What the binder asks of the cluster state: the primary keys that a query may rely on, SQL functions, enum types, and what
+//! policies read.
 use ancho_common::table_options::TableOptions;
 use ancho_control::state::Table;
+use ancho_semantics::functions::enums::Labels;
 use ancho_sql::passes::{Catalog, FoundFunction};
 use datafusion::{
     common::{ScalarValue, TableReference},
@@ -12,6 +14,7 @@ use datafusion::{
 use super::{
     functions,
     guard::Guard,
+    object_ids,
     policies::{self, Reached},
     session_functions, table_name,
 };
@@ -50,5 +53,9 @@ impl Catalog for Definitions {
 
     fn constant(&self, session: &SessionState, call: &Expr) -> Option<ScalarValue> {
         session_functions::keyed_value(call, session.config().get_extension::<Topology>()?.state.policy_settings())
+    }
+
+    fn enum_type(&self, session: &SessionState, name: &TableReference) -> Option<Labels> {
+        object_ids::enum_in(session, name).map(|own| object_ids::labels(&own))
     }
 }

@@ -29,6 +29,8 @@ mod live;
 pub mod loads;
 pub mod names;
 #[doc(hidden)]
+pub mod object_ids;
+#[doc(hidden)]
 pub mod past;
 #[doc(hidden)]
 pub mod policies;
@@ -42,6 +44,7 @@ mod relayouts;
 pub mod reorders;
 pub mod scope;
 pub mod scrub;
+mod sequence_table;
 pub mod session_functions;
 mod source_catalogs;
 pub mod system;

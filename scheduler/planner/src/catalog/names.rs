@@ -79,6 +79,21 @@ impl Names<'_> {
         Ok(())
     }
 
+    /// Qualifies the name of an enum type that is expected to exist.
+    ///
+    /// # Errors
+    /// As [`Self::existing`].
+    #[doc(hidden)]
+    pub fn existing_type(&self, name: &mut ObjectName) -> Result<()> {
+        if let (Self::Session { state, scope, .. }, Some(own)) = (self, unqualified(name))
+            && let Some(found) = super::object_ids::find_enum(state, scope, &TableReference::bare(own))
+        {
+            prepend(name, &found.name.schema);
+            return Ok(());
+        }
+        self.created(name, false)
+    }
+
     /// Qualifies the name of a new table or view.
     ///
     /// # Errors

@@ -120,7 +120,10 @@ fn contains(state: &ClusterState, schema: &str, table: &str) -> bool {
     match schema {
         SYSTEM_SCHEMA => system::names().any(|name| name == table),
         INFORMATION_SCHEMA => INFORMATION_SCHEMA_TABLES.contains(&table),
-        _ => state.has_relation(&TableName { schema: schema.to_owned(), table: table.to_owned() }),
+        _ => {
+            let name = TableName { schema: schema.to_owned(), table: table.to_owned() };
+            state.has_relation(&name) || state.sequence_named(&name).is_some()
+        }
     }
 }
 
@@ -152,6 +155,12 @@ struct ScopedSchema {
     views: Arc<PlannedViews>,
 }
 
+impl ScopedSchema {
+    fn sequence(&self, name: &str) -> Option<ancho_control::state::FoundSequence> {
+        self.views.state.sequence_named(&TableName { schema: self.name.clone(), table: name.to_owned() })
+    }
+}
+
 #[async_trait]
 impl SchemaProvider for ScopedSchema {
     fn table_names(&self) -> Vec<String> {
@@ -166,6 +175,9 @@ impl SchemaProvider for ScopedSchema {
             (Some(table), Some(zone)) => {
                 time_zone::localized(table, TableReference::partial(self.name.as_str(), name), zone).map(Some)
             }
+            (None, _) => {
+                self.sequence(name).map(|own| super::sequence_table::table(&self.views.state, &own)).transpose()
+            }
             (table, _) => Ok(table),
         }
     }
@@ -175,6 +187,6 @@ impl SchemaProvider for ScopedSchema {
     }
 
     fn table_exist(&self, name: &str) -> bool {
-        self.inner.table_exist(name)
+        self.inner.table_exist(name) || self.sequence(name).is_some()
     }
 }

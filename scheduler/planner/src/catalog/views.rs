@@ -115,7 +115,7 @@ fn is_wildcard(item: &SelectItem) -> bool {
 /// The views that one session has planned, as an extension of it.
 #[derive(Debug)]
 pub(super) struct PlannedViews {
-    state: Arc<ClusterState>,
+    pub(super) state: Arc<ClusterState>,
     planned: Mutex<HashMap<TableName, Arc<ViewTable>>>,
     /// Those that are being planned. Only through a policy can a view lead back to itself.
     open: Mutex<Vec<TableName>>,

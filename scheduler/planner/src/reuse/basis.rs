@@ -29,6 +29,8 @@ pub struct Basis {
     access: Option<AccessVersion>,
     /// Its tables and views that have row security or column grants.
     pub(super) protected: Vec<TableName>,
+    /// A plan has the labels of its types.
+    enums: Option<ancho_control::state::EnumsVersion>,
     /// The tables as they were, if the plan depends on their statistics.
     pub(crate) statistics: Vec<Arc<Table>>,
     /// The state, if the plan may depend on all of it.
@@ -74,7 +76,18 @@ impl Basis {
         // A name that is shadowed already was written with its schema.
         named.retain(|name| !scope.shadows(state, name));
         let (functions, access) = (Some(state.functions_version()), (!all.is_empty()).then(|| state.access_version()));
-        Some(Self { scope, named, tables, views, functions, own_tables, access, protected: all, ..Self::default() })
+        Some(Self {
+            scope,
+            named,
+            tables,
+            views,
+            functions,
+            own_tables,
+            access,
+            protected: all,
+            enums: Some(state.enums_version()),
+            ..Self::default()
+        })
     }
 
     /// Holds on this very state only.
@@ -89,6 +102,7 @@ impl Basis {
             && self.views.iter().all(|view| state.view(&view.name).is_some_and(|found| Arc::ptr_eq(found, view)))
             && self.functions.as_ref().is_none_or(|functions| *functions == state.functions_version())
             && self.has_same_rules(state)
+            && self.enums.as_ref().is_none_or(|enums| *enums == state.enums_version())
             && !self.named.iter().any(|name| self.scope.shadows(state, name))
             && self.statistics.iter().all(|then| state.tables.get(&then.id).is_some_and(|now| are_similar(then, now)))
     }

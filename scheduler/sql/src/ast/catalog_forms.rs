@@ -135,7 +135,10 @@ impl VisitorMut for Forms {
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         match expr {
-            Expr::Function(call) => remove_schema(&mut call.name),
+            Expr::Function(call) => {
+                remove_schema(&mut call.name);
+                super::sequence_calls::without_cast(call);
+            }
             Expr::Identifier(name) => {
                 if let Some(called) = self.session_function(name) {
                     *expr = function(called, Vec::new());

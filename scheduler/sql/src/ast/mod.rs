@@ -16,6 +16,8 @@ pub mod named_windows;
 mod postgres_calls;
 pub mod row_values;
 pub mod sampling;
+#[doc(hidden)]
+pub mod sequence_calls;
 pub(crate) mod set_functions;
 pub(crate) mod short_clauses;
 pub(crate) mod shorthands;

@@ -85,6 +85,9 @@ impl Binder<'_> {
         if let Some(bound) = self.special_form(&name, call, scope)? {
             return Ok(bound);
         }
+        if let Some(bound) = self.enum_function(&name, call, scope)? {
+            return Ok(bound);
+        }
         let bound = if let Some(function) = self.session.scalar_functions().get(&name) {
             self.scalar(&name, function, call, scope)?
         } else if let Some(bound) = self.over_rows(&name, call, scope)? {

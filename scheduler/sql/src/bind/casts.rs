@@ -48,6 +48,9 @@ use crate::{
 impl Binder<'_> {
     /// A cast or a typed literal.
     pub(super) fn cast(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+        if let Some(bound) = self.enum_cast(written, scope)? {
+            return Ok(bound);
+        }
         if self.is_postgresql() {
             refusals::check_cast(written)?;
         }

@@ -1,6 +1,6 @@
 //! The binder: one pass from a syntax tree to a logical plan, which resolves names and types.
 //!
-//! * `scope` says what a name means, `types`, `lists`, `uuid_lists` and `registered` which SQL type a value has,
+//! * `scope` says what a name means, `types`, `enums`, `lists`, `uuid_lists` and `registered` which SQL type a value has,
 //!   and `error` and `sought` where a statement is wrong.
 //! * `statement`, `query`, `cte`, `search`, `set_ops` and `values` bind whole queries.
 //! * `from`, `join`, `table_functions` and `pivot` bind `FROM`, and `protected` applies row policies and column grants.
@@ -13,6 +13,7 @@ mod aggregates;
 mod calls;
 mod casts;
 mod cte;
+mod enums;
 mod error;
 mod expr;
 mod forms;
@@ -103,6 +104,11 @@ pub trait Catalog: Send + Sync {
 
     /// The value of a call such as `current_user`, if it is a part of the key of cached plans.
     fn constant(&self, _: &SessionState, _: &Expr) -> Option<ScalarValue> {
+        None
+    }
+
+    /// The enum type that a name means.
+    fn enum_type(&self, _: &SessionState, _: &TableReference) -> Option<ancho_semantics::functions::enums::Labels> {
         None
     }
 }

@@ -165,7 +165,10 @@ impl Binder<'_> {
         if !(self.is_postgresql() && has_lists && precedes_lists(&selected.distinct_on, &selected.order)) {
             return Ok(plan);
         }
-        let written = Vec::from_iter(selected.order.iter().filter(|key| !key.is_added).cloned());
+        let mut written = Vec::from_iter(selected.order.iter().filter(|key| !key.is_added).cloned());
+        for key in selected.distinct_on.iter_mut().chain(&mut written) {
+            self.by_position(key.sql_type, &mut key.sort.expr);
+        }
         let (on, order) = matched_keys(take(&mut selected.distinct_on), &written)?;
         let (plan, number) = self.with_column(plan, row_number().partition_by(on).order_by(order).build()?)?;
         filtered(plan, cast(number, DataType::Int64).eq(lit(1_i64)))
@@ -183,6 +186,9 @@ impl Binder<'_> {
         if !selected.distinct_on.is_empty() {
             if clauses.ordering.with_ties {
                 return unsupported("WITH TIES together with DISTINCT ON");
+            }
+            for key in selected.distinct_on.iter_mut().chain(&mut selected.order) {
+                self.by_position(key.sql_type, &mut key.sort.expr);
             }
             return Ok(Relation { plan: distinct_on(input, values, selected)?, columns });
         }
@@ -209,6 +215,7 @@ impl Binder<'_> {
                 Some(at) => sort.expr = columns[at].value(),
                 None => rebase(&mut sort.expr, &computed)?,
             }
+            self.by_position(sql_type, &mut sort.expr);
             if self.is_postgresql() {
                 self.by_value(sql_type, &mut sort.expr)?;
             }

@@ -11,7 +11,7 @@ use ancho_core::{
 };
 use ancho_semantics::{
     exact::named_cast,
-    functions::{attempt, json, ordered::is_ordered, uuids},
+    functions::{attempt, enums, json, ordered::is_ordered, uuids},
 };
 use arrow::datatypes::{DataType, Field};
 use datafusion::{
@@ -55,6 +55,9 @@ pub(super) enum SqlType {
     },
     Char(Option<u32>),
     VarChar(Option<u32>),
+    /// With the ID of the type.
+    Enum(u32),
+    EnumList(u32),
 }
 
 impl SqlType {
@@ -76,8 +79,14 @@ impl SqlType {
         }
     }
 
+    fn of_enum((id, is_list): (u32, bool)) -> Self {
+        if is_list { Self::EnumList(id) } else { Self::Enum(id) }
+    }
+
     pub(super) fn of_field(field: &Field) -> Self {
         match MarkedType::of(field) {
+            Some(MarkedType::Enum(id)) => Self::Enum(id),
+            Some(MarkedType::EnumList(id)) => Self::EnumList(id),
             Some(MarkedType::JsonList) => Self::declared_list(Element::Json),
             Some(MarkedType::JsonbList) => Self::declared_list(Element::Jsonb),
             _ => Self::of(Declared::of(field), TextType::of(field)),
@@ -97,11 +106,16 @@ impl SqlType {
             };
             Some(Self::List { of, is_declared: declared::is_json_array(plan, at) })
         };
-        types.enumerate().map(|(at, (own, text))| list(at).unwrap_or_else(|| Self::of(own, text))).collect()
+        let enums = text_types::enums::of_columns(plan);
+        let special = |at: usize| enums.get(at).copied().flatten().map(Self::of_enum).or_else(|| list(at));
+        types.enumerate().map(|(at, (own, text))| special(at).unwrap_or_else(|| Self::of(own, text))).collect()
     }
 
     /// The type of what a subscript or `unnest` takes from a value of this type.
     pub(super) fn element(self) -> Self {
+        if let Self::EnumList(id) = self {
+            return Self::Enum(id);
+        }
         let Self::List { of, is_declared: true } = self else { return Self::Arrow };
         match of {
             Element::Json => Self::Json,
@@ -122,7 +136,8 @@ impl SqlType {
         let field = field.clone();
         match self {
             _ if !field.data_type().is_string() => field,
-            Self::Arrow | Self::Untyped | Self::List { .. } => field,
+            Self::Arrow | Self::Untyped | Self::List { .. } | Self::EnumList(_) => field,
+            Self::Enum(id) => MarkedType::Enum(id).mark(field),
             Self::Json => TextType::Json.mark(field),
             Self::Jsonb => Declared::Jsonb.mark(TextType::Json.mark(field)),
             Self::Uuid => TextType::Uuid.mark(field),
@@ -157,7 +172,7 @@ impl SqlType {
             Self::Uuid => TextType::Uuid.parse(text),
             Self::Jsonb => Declared::Jsonb.parse(text),
             Self::Char(_) => Ok(text.trim_end_matches(' ').into()),
-            Self::VarChar(None) => Ok(text.into()),
+            Self::VarChar(None) | Self::Enum(_) => Ok(text.into()),
             _ => return None,
         };
         stored.ok().map(String::from)
@@ -172,6 +187,7 @@ impl Binder<'_> {
             SqlType::Json => SqlType::List { of: Element::Json, is_declared: false },
             SqlType::Jsonb => SqlType::List { of: Element::Jsonb, is_declared: false },
             SqlType::Uuid => SqlType::UUIDS,
+            SqlType::Enum(id) => SqlType::EnumList(id),
             _ => SqlType::Arrow,
         };
         let chosen = |name: &str, values: &[Expr]| match first(values) {
@@ -209,6 +225,7 @@ impl Binder<'_> {
             // The third argument of `lag` and `lead` is another result.
             Expr::WindowFunction(call) if call.params.args.len() < 3 => chosen(call.fun.name(), &call.params.args),
             Expr::ScalarFunction(call) => match call.name() {
+                _ if enums::returned(call).is_some() => enums::returned(call).map_or(SqlType::Arrow, SqlType::of_enum),
                 name if CHOICES.contains(&name) => self.common_type(call.args.iter().collect(), scope),
                 name if json::PARTS.contains(&name) && first(&call.args) == SqlType::Jsonb => SqlType::Jsonb,
                 json::ARRAY_CAST => SqlType::declared_list(Element::Json),
@@ -231,7 +248,7 @@ impl Binder<'_> {
         }
     }
 
-    fn type_of_rows(&self, rows: &Subquery) -> SqlType {
+    pub(super) fn type_of_rows(&self, rows: &Subquery) -> SqlType {
         let known = self.subquery_types.iter().find(|(plan, _)| Arc::ptr_eq(plan, &rows.subquery));
         known.map_or(SqlType::Arrow, |(_, own)| *own)
     }
@@ -271,6 +288,7 @@ impl Binder<'_> {
                 self.adapt_jsonb(&mut part, scope)?;
                 self.adapt_jsonb_lists(&mut part, scope)?;
             }
+            self.adapt_enums(&mut part, scope)?;
             self.adapt_uuid_lists(&mut part, scope);
             self.adapt_texts(&mut part, scope)?;
             self.adapt_element(&mut part, scope)?;

@@ -1,6 +1,7 @@
 //! Which columns of a finished plan have the type `JSON` or `UUID`. To DataFusion both are strings, so they are traced here.
 #[doc(hidden)]
 pub mod declared;
+pub(crate) mod enums;
 mod json_lists;
 mod precisions;
 
@@ -44,9 +45,9 @@ pub fn of_columns(plan: &LogicalPlan) -> Vec<Option<TextType>> {
 #[must_use]
 pub fn marks_of_columns(plan: &LogicalPlan, dialect: SqlDialect) -> Vec<Vec<MarkedType>> {
     let types = of_columns(plan).into_iter().zip(traced_columns::<Precision>(plan)).zip(declared::of_columns(plan));
-    let marks = types.map(|((text, precision), declared)| {
+    let marks = types.zip(enums::of_columns(plan)).map(|(((text, precision), declared), of_enum)| {
         let declared = declared.filter(|_| dialect.is_postgresql()).map(MarkedType::Declared);
-        [text.map(MarkedType::Text), precision.map(MarkedType::Rounded), declared]
+        [text.map(MarkedType::Text), precision.map(MarkedType::Rounded), declared, of_enum.map(enums::mark)]
     });
     marks.map(|own| own.into_iter().flatten().collect()).collect()
 }

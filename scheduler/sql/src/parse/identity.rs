@@ -2,7 +2,8 @@
 //!
 //! | written | parsed as |
 //! |---|---|
-//! | sequence options in any order | the parser's order, without `SEQUENCE NAME` |
+//! | sequence options in any order | the parser's order |
+//! | `SEQUENCE NAME s.n CACHE 1` | `CACHE 1@n`, where `1@n` is one number |
 //! | `(a) OVERRIDING SYSTEM VALUE` | `(a, SYSTEM_VALUE)` |
 use datafusion::logical_expr::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
@@ -12,6 +13,9 @@ use super::is;
 pub const SYSTEM_VALUE: &str = "__ancho_overriding_system";
 /// The same for `OVERRIDING USER VALUE`.
 pub const USER_VALUE: &str = "__ancho_overriding_user";
+/// Stands between the size of `CACHE` and the name of the sequence.
+#[doc(hidden)]
+pub const BEFORE_NAME: char = '@';
 
 /// In the order that the parser wants.
 pub(super) const OPTIONS: [&str; 6] = ["increment", "minvalue", "maxvalue", "start", "cache", "cycle"];
@@ -36,7 +40,7 @@ fn sort_options(words: &mut [&mut Token]) {
         return;
     }
     let end = rest.iter().position(|token| matches!(token, Token::LParen | Token::RParen)).unwrap_or(0);
-    drop_name(&mut rest[..end]);
+    move_name(&mut rest[..end]);
     let (mut ranked, mut rank) = (Vec::new(), 0);
     for (at, token) in rest[..end].iter().enumerate() {
         let name = &rest[at + usize::from(is(token, &["no"]))];
@@ -49,13 +53,21 @@ fn sort_options(words: &mut [&mut Token]) {
     }
 }
 
-/// Takes out the `SEQUENCE NAME s.n` that `pg_dump` writes.
-fn drop_name(options: &mut [&mut Token]) {
+/// Puts the `SEQUENCE NAME s.n` that `pg_dump` writes into the number of `CACHE`. A sequence is in its table's schema.
+fn move_name(options: &mut [&mut Token]) {
     let is_name = |words: &[&mut Token]| is(words[0], &["sequence"]) && is(words[1], &["name"]);
     let Some(at) = options.windows(3).position(is_name) else { return };
     let qualifiers = options[at + 3..].iter().step_by(2).take_while(|token| ***token == Token::Period).count();
+    let Some(Token::Word(word)) = options.get(at + 2 + 2 * qualifiers).map(|token| &**token) else { return };
+    let name = if word.quote_style.is_some() { word.value.clone() } else { word.value.to_lowercase() };
     options.iter_mut().skip(at).take(3 + 2 * qualifiers).for_each(|token| **token = BLANK);
-    crate::ignored::note("SEQUENCE NAME");
+    let cache = options.iter().position(|token| is(token, &["cache"])).unwrap_or_else(|| {
+        (*options[at], *options[at + 1]) = (Token::make_keyword("CACHE"), Token::Number("1".to_owned(), false));
+        at
+    });
+    if let Some(Token::Number(size, _)) = options.get_mut(cache + 1).map(|token| &mut **token) {
+        *size = format!("{size}{BEFORE_NAME}{name}");
+    }
 }
 
 fn list_overriding(words: &mut [&mut Token]) {
@@ -83,7 +95,7 @@ mod tests {
             ),
             (
                 "ALTER TABLE t ALTER a ADD GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME s.cycle START 3 INCREMENT BY 2)",
-                "INCREMENT BY 2 START 3",
+                "INCREMENT BY 2 START 3 CACHE 1@cycle",
             ),
             ("INSERT INTO t (a) OVERRIDING SYSTEM VALUE VALUES (1)", "(a, __ancho_overriding_system) VALUES"),
             ("INSERT INTO t OVERRIDING USER VALUE SELECT 1", "(__ancho_overriding_user) SELECT"),

@@ -118,7 +118,10 @@ async fn plan(
     };
     let rows = fitted_to(rows, table, form).ok()?;
     let plan = ChangePlan::of(attempt.session(), (&query, rows), (parameters.as_ref(), given.listed), table)?;
-    let has_constraints = adds_rows && (table.generates() || !table.constraints().ok()?.named.is_empty());
+    let has_constraints = adds_rows
+        && (table.generates()
+            || crate::write::labels::has_enums(&table.schema.0)
+            || !table.constraints().ok()?.named.is_empty());
     Some(Template { table: table.name.clone(), form, plan, parameters, has_constraints, needs })
 }
 

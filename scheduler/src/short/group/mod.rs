@@ -61,6 +61,8 @@ struct Insert {
     request: WriteRequest,
     /// Gets the identity values of a write that has no other member.
     draws: Option<Arc<Draws>>,
+    /// Learns the values that its rows draw.
+    session: Option<ancho_frontend::session::Session>,
     trace: TraceContext,
     /// Its caller has gone or was stopped.
     left: CancellationToken,
@@ -99,6 +101,7 @@ impl Groups {
             has_constraints,
             dialect: caller.context().settings.dialect(),
             request: asked_by(caller, count),
+            session: draws.as_ref().and_then(|_| caller.context().session.clone()),
             draws,
             trace: TraceContext::current(),
             left: left.clone(),
@@ -225,10 +228,10 @@ async fn write_unless_left(
     let caller = caller.with_context(context);
     let draws = match group {
         [only] => only.item.draws.clone(),
-        _ => None,
+        _ => table.generates().then(Arc::default),
     };
     let engine = Arc::clone(&runner.engine);
-    let drawing = draws.is_some().then(|| Box::new(engine.writer().clone().with_draws(draws)));
+    let drawing = draws.is_some().then(|| Box::new(engine.writer().clone().with_draws(draws.clone())));
     let write = async move {
         let writer = drawing.as_deref().unwrap_or(engine.writer());
         writer.write_group(&state, &table, &batches, requests, &caller).await
@@ -251,6 +254,13 @@ async fn write_unless_left(
             write.await
         }
     };
+    let mut first = 0;
+    for Insert { rows, session, .. } in group.iter().map(|member| &member.item) {
+        if let (Some(draws), Some(session), Ok(Ok(()))) = (&draws, session, &ended) {
+            draws.tell(session, first..first + rows.num_rows());
+        }
+        first += rows.num_rows();
+    }
     ended.unwrap_or_else(|_| Err(GroupError::Unknown(ended_abnormally())))
 }
 

@@ -164,7 +164,9 @@ async fn planned(
     let attempt = engine.attempt(state, PlanOptions::default())?;
     let write = Box::pin(plan_apart(&attempt, state, insert, None)).await?.plain;
     let needs = StatementContext::needs_of(&statement, state)?;
-    let has_constraints = write.table.generates() || !write.table.constraints()?.named.is_empty();
+    let has_constraints = write.table.generates()
+        || crate::write::labels::has_enums(&write.table.schema.0)
+        || !write.table.constraints()?.named.is_empty();
     let replaces = !engine.dialect().is_postgresql() && replaces_unique_values(&write.table)?;
     // A group commit checks no policy.
     let is_restricted = WriteRules::of(attempt.session(), &write.table.name)?.is_some();

@@ -168,6 +168,9 @@ impl AlterTable {
         let (name, state) = (self.target()?, engine.state().await?);
         if let Some(to) = self.new_name() {
             let (to, if_exists) = (object_name(to)?, self.if_exists);
+            if !state.has_relation(&name) && state.sequence_named(&name).is_some() && name.schema == to.schema {
+                return super::objects::ObjectStatement::rename_sequence(name, to.table).run(engine, caller).await;
+            }
             let command = match state.view(&name) {
                 Some(_) => Command::ChangeObjects(Box::new(ObjectChange::RenameView { name, to, if_exists })),
                 None => Command::RenameTable { name, to, if_exists },

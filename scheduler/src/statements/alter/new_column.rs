@@ -139,6 +139,7 @@ impl Plan {
             if let Some((_, identity)) = declared.identities.first() {
                 change.restarts.insert(name.clone(), identity.sequence(&field)?.start);
                 change.generation.identities.insert(name.clone(), *identity);
+                declared.name_sequences(&mut change.generation);
             }
             if let Some((_, value)) = declared.expressions.first() {
                 let (columns, others) =

@@ -274,7 +274,7 @@ pub(crate) fn is_immediate(traits: Option<ConstraintCharacteristics>) -> bool {
 fn generation_change(operation: &AlterColumnOperation) -> Result<Option<Alteration>> {
     match operation {
         AlterColumnOperation::AddGenerated { generated_as: Some(kind), sequence_options } => {
-            Ok(Some(Alteration::Add(identity::declared(kind, sequence_options.as_deref())?)))
+            identity::declared(kind, sequence_options.as_deref()).map(|(own, name)| Some(Alteration::Add(own, name)))
         }
         AlterColumnOperation::SetDefault { value: ast::Expr::Identifier(marked) } => {
             marked.value.strip_prefix(ALTERATION).map(Alteration::parse).transpose()

@@ -223,7 +223,7 @@ impl Plan {
         if table.primary_key.contains(column) {
             return Err(refused("is in the primary key").refined(Refinement::BadDefinition));
         }
-        if table.generation()?.identities.contains_key(column) {
+        if table.generation()?.identities.get(column).is_some_and(|identity| identity.serial.is_none()) {
             return Err(refused("is an identity column").with(Condition::Syntax));
         }
         // The name that `ADD COLUMN … NOT NULL` gives its check in the dialect `ancho`.

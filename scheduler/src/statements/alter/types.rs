@@ -37,7 +37,7 @@ use crate::{
 /// A column as it would be in a table that is created with it.
 pub(crate) async fn planned(session: &SessionState, column: &ColumnDef) -> Result<Field> {
     let (written, span, mut column) = (&column.data_type, positions::of_type(column), column.clone());
-    text_columns::replace_type(&mut column);
+    text_columns::replace_type(session, &mut column);
     let columns = planned_column(session, column).await.map_err(|error| error.at(span))?;
     let columns = ancho_planner::catalog::time_zone::stored(&columns, session);
     let field = columns.field(0);
@@ -254,8 +254,10 @@ pub(super) fn check_result(values: &DataType, to: &Field) -> Result<()> {
 }
 
 fn mismatch(from: &Field, to: &Field, remedy: &str) -> Error {
-    let name =
-        |field: &Field| MarkedType::of(field).map_or_else(|| type_name(field.data_type()), |own| own.to_string());
+    let name = |field: &Field| match MarkedType::of(field) {
+        _ if MarkedType::enum_of(field).is_some() => "an enum type".to_owned(),
+        own => own.map_or_else(|| type_name(field.data_type()), |own| own.to_string()),
+    };
     let text =
         format!("column {} cannot be converted from {} to {} automatically; {remedy}", to.name(), name(from), name(to));
     Error::invalid(text).with(Condition::TypeMismatch)

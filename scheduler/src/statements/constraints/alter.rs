@@ -16,7 +16,7 @@ use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::Expr as 
 use super::{
     declare::{Shape, check_name, default_sql},
     identity::Alteration,
-    text,
+    serial, text,
 };
 
 /// A change of this kind.
@@ -41,32 +41,32 @@ impl Edit {
         state: &ClusterState,
         table: &Table,
     ) -> Result<Option<Command>> {
-        let mut change = unchanged(state, table)?;
-        let before = change.constraints.clone();
+        let mut change = editable(state, table)?;
         match self {
-            Self::Generation { column, alteration } => {
-                let mut change = editable(state, table)?;
-                alteration.apply(table, column, &mut change)?;
-                return command_of(state, table, change).map(Some);
-            }
-            Self::Default { column, .. } if table.generation()?.has(column) => {
-                return Err(Error::invalid(format!(
-                    "column {column} of table {} is an identity or generated column; use DROP IDENTITY or DROP EXPRESSION",
-                    table.name
-                )));
-            }
+            Self::Generation { column, alteration } => alteration.apply(table, column, &mut change)?,
             Self::Default { column, value } => {
-                let field = Shape::of(table).column(column)?;
+                let (field, before) = (Shape::of(table).column(column)?, change.clone());
+                change.generation.identities.retain(|own, identity| own != column || identity.serial.is_none());
+                if change.generation.has(column) {
+                    let text = format!(
+                        "column {column} of table {} is an identity or generated column; use DROP IDENTITY or DROP EXPRESSION",
+                        table.name
+                    );
+                    return Err(Error::invalid(text).in_postgresql(Condition::Syntax));
+                }
                 match value {
                     Some(value) => {
                         let sql = default_sql(session, field, value).await?;
-                        change.constraints.defaults.insert(column.clone(), sql)
+                        change.base.constraints.defaults.insert(column.clone(), sql)
                     }
-                    None => change.constraints.defaults.remove(column),
+                    None => change.base.constraints.defaults.remove(column),
                 };
+                if change == before {
+                    return Ok(None);
+                }
             }
         }
-        Ok((change.constraints != before).then(|| Command::AlterConstraints(Box::new(change))))
+        command_of(state, table, change).map(Some)
     }
 }
 
@@ -99,7 +99,8 @@ pub(crate) fn editable(state: &ClusterState, table: &Table) -> Result<Generation
 }
 
 /// The command of the oldest cluster version that can make the change.
-pub(crate) fn command_of(state: &ClusterState, table: &Table, change: GenerationChange) -> Result<Command> {
+pub(crate) fn command_of(state: &ClusterState, table: &Table, mut change: GenerationChange) -> Result<Command> {
+    serial::complete_change(state, table, &mut change)?;
     let has_value = change.base.column.as_ref().is_some_and(|(column, _)| column.has_initial_value());
     if !has_value && !table.generates() && change.generation.is_empty() {
         return Ok(Command::AlterConstraints(Box::new(change.base)));
@@ -111,10 +112,15 @@ pub(crate) fn command_of(state: &ClusterState, table: &Table, change: Generation
 /// Restarts the sequences of a table that was emptied. They pass the rows that were added since.
 pub(crate) fn restart_command(state: &ClusterState, table: &Table) -> Result<Command> {
     let mut change = editable(state, table)?;
-    for column in table.generation()?.identities.into_keys() {
-        change.restarts.insert(column.clone(), table.sequence(&column)?.start);
-        change.unverified.push(column);
+    for (column, _) in change.generation.identities.iter().filter(|(_, identity)| identity.serial.is_none()) {
+        change.restarts.insert(column.clone(), table.sequence(column)?.start);
     }
+    for own in change.generation.sequences.values_mut().flatten() {
+        if let Some((_, options)) = own.options {
+            serial::restart(own, options.start);
+        }
+    }
+    change.unverified.extend(change.generation.identities.keys().cloned());
     command_of(state, table, change)
 }
 
@@ -136,11 +142,14 @@ fn generation_after(table: &Table, change: &ColumnChange) -> Result<Generation> 
         ColumnChange::Drop { .. } => {
             all.identities.remove(&name);
             all.expressions.remove(&name);
+            all.sequences.remove(&name);
         }
         ColumnChange::Rename { to, .. } => {
             let (identity, expression) = (all.identities.remove(&name), all.expressions.remove(&name));
             all.identities.extend(identity.map(|identity| (to.clone(), identity)));
             all.expressions.extend(expression.map(|expression| (to.clone(), expression)));
+            let sequences = all.sequences.remove(&name);
+            all.sequences.extend(sequences.map(|sequences| (to.clone(), sequences)));
             for generated in all.expressions.values_mut().filter(|generated| generated.columns.contains(&name)) {
                 generated.sql = text::renamed(&generated.sql, &name, to)?;
                 generated.columns.iter_mut().filter(|column| **column == name).for_each(|column| column.clone_from(to));
@@ -217,7 +226,8 @@ pub(crate) fn column_command(state: &ClusterState, table: &Table, column: Column
         ColumnChange::Add { .. } | ColumnChange::Widen { .. } => {}
     }
     let (write_id, generation) = (WriteId::new(), generation_after(table, &column)?);
-    if constraints == before && generation == table.generation()? {
+    let is_serial = generation.identities.get(column.name()).is_some_and(|identity| identity.serial.is_some());
+    if constraints == before && generation == table.generation()? && !is_serial {
         return Ok(Command::AlterColumns {
             table: table.id,
             schema_version: table.schema_version,

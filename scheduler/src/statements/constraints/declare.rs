@@ -1,5 +1,5 @@
 //! Takes defaults and constraints out of a statement, and checks them against the table.
-use std::{mem, ops::ControlFlow, sync::Arc};
+use std::{borrow::Cow, mem, ops::ControlFlow, sync::Arc};
 
 use ancho_common::{
     dialect::{SqlDialect, folded},
@@ -7,6 +7,7 @@ use ancho_common::{
     partition::{PartitionSpec, Partitioner},
     release::ClusterVersion,
     storable::is_key_type,
+    text_types::MarkedType,
     tree::Tree,
     walk::{walk_expressions, walk_expressions_mut},
 };
@@ -31,7 +32,7 @@ use datafusion::{
 };
 
 use super::{
-    defaults, identity,
+    defaults, identity, serial,
     text::{each_column, to_sql},
 };
 use crate::{
@@ -93,6 +94,8 @@ pub(crate) enum Rule {
 pub(crate) struct Declarations {
     pub(crate) defaults: Vec<(String, SqlExpr)>,
     pub(crate) identities: Vec<(String, Identity)>,
+    /// The names that `SEQUENCE NAME` gives, by column.
+    pub(crate) sequence_names: Vec<(String, String)>,
     pub(crate) not_null: Vec<String>,
     /// Of generated columns.
     pub(crate) expressions: Vec<(String, SqlExpr)>,
@@ -145,8 +148,15 @@ impl Declarations {
             let generated = Box::pin(generated_column(session, shape, (column, value), &names)).await?;
             generation.expressions.insert(column.clone(), generated);
         }
-        generation.store(&mut table.params)?;
-        all.store(&mut table.params)
+        self.name_sequences(&mut generation);
+        let topology = session.config().get_extension::<Topology>();
+        serial::complete_new(topology.as_ref().map(|topology| topology.state.as_ref()), table, (all, generation))
+    }
+
+    pub(crate) fn name_sequences(&self, generation: &mut Generation) {
+        for (column, name) in &self.sequence_names {
+            generation.sequences.entry(column.clone()).or_default().push(serial::requested(name.clone()));
+        }
     }
 }
 
@@ -270,7 +280,7 @@ pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
 
 /// The stored form of a column's default.
 pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value: &SqlExpr) -> Result<String> {
-    let sql = stored(session, value)?;
+    let sql = stored(session, &*of_column_type(column, value)?)?;
     let verified = match check_closed(value) {
         Ok(()) => Box::pin(defaults::constant(&storing(session), column, &sql)).await.map(drop),
         refused => refused,
@@ -282,6 +292,15 @@ pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value
         let error = error.context(&format!("DEFAULT of column {}", column.name()));
         locate_in_row(&storing(session), error, value, "", &Schema::empty())
     })
+}
+
+/// A string for an enum column as a cast to its type, which checks it.
+fn of_column_type<'a>(column: &Field, value: &'a SqlExpr) -> Result<Cow<'a, SqlExpr>> {
+    let is_string = matches!(value, SqlExpr::Value(own) if matches!(own.value, Value::SingleQuotedString(_)));
+    match MarkedType::of(column).filter(|_| is_string && MarkedType::enum_of(column).is_some()) {
+        Some(own) => super::text::parse(&format!("{}::{own}", to_sql(value))).map(Cow::Owned),
+        None => Ok(Cow::Borrowed(value)),
+    }
 }
 
 /// The session in which a new expression is checked.
@@ -296,6 +315,7 @@ fn storing(session: &SessionState) -> Box<SessionState> {
 
 /// The text that keeps the meaning which an expression has in the session's dialect.
 fn stored(session: &SessionState, expr: &SqlExpr) -> Result<String> {
+    let expr = &ancho_planner::catalog::object_ids::with_ids(session, expr)?;
     let (sql, dialect) = (to_sql(expr), SqlDialect::of(session.config()));
     let names_dialect = |part: &SqlExpr| matches!(part, SqlExpr::Function(call) if call.name.to_string().eq_ignore_ascii_case(SqlDialect::FUNCTION));
     let found =

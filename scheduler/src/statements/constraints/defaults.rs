@@ -79,6 +79,10 @@ async fn planned(session: &SessionState, defaults: &[(FieldRef, String)]) -> Res
 pub(crate) async fn constant(session: &SessionState, column: &FieldRef, sql: &str) -> Result<Option<ArrayRef>> {
     let value = planned(session, &[(Arc::clone(column), sql.to_owned())]).await?;
     let is_volatile = value.expr.iter().any(Expr::is_volatile);
+    // Trying it would draw a value.
+    if is_volatile && ancho_planner::catalog::session_functions::are_called(&LogicalPlan::Projection(value.clone())) {
+        return Ok(None);
+    }
     let mut values = Evaluator::new(session, value)?.evaluate(&blank(1)?)?;
     if MarkedType::of(column).is_some() {
         let row = RecordBatch::try_new(nullable(std::slice::from_ref(column)), values)?;

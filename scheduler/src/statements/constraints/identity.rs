@@ -1,16 +1,17 @@
 //! Identity columns in DDL: their options, their text, and `ALTER COLUMN`.
-use ancho_common::error::{Condition, Error, Result};
+use ancho_common::error::{Condition, Error, Refinement, Result};
 use ancho_control::state::{GenerationChange, Identity, IdentityKind, Sequence, Table};
-use ancho_sql::ignored::note;
+use ancho_sql::{ignored::note, parse::identity::BEFORE_NAME};
 use arrow::datatypes::Field;
 use datafusion::logical_expr::sqlparser::ast::{GeneratedAs, SequenceOptions};
 
-use super::declare::Shape;
+use super::{declare::Shape, serial};
 
 /// What `ALTER COLUMN` does to an identity or generated column.
 #[derive(Debug, Clone)]
 pub(crate) enum Alteration {
-    Add(Identity),
+    /// With the name for its sequence, if one is given.
+    Add(Identity, Option<String>),
     /// Options for [`set_options`].
     Set(String),
     DropIdentity {
@@ -22,25 +23,31 @@ pub(crate) enum Alteration {
 }
 
 /// Where `RESTART` continues.
-pub(super) enum Restart {
+pub(crate) enum Restart {
     AtStart,
     At(i64),
 }
 
-/// `GENERATED … AS IDENTITY (…)`.
-pub(crate) fn declared(kind: &GeneratedAs, options: Option<&[SequenceOptions]>) -> Result<Identity> {
+/// `GENERATED … AS IDENTITY (…)`, and its `SEQUENCE NAME`.
+pub(crate) fn declared(kind: &GeneratedAs, options: Option<&[SequenceOptions]>) -> Result<(Identity, Option<String>)> {
     let mut identity =
         Identity::new(if *kind == GeneratedAs::ByDefault { IdentityKind::ByDefault } else { IdentityKind::Always });
-    set_options(&mut identity, &options.unwrap_or_default().iter().map(ToString::to_string).collect::<String>())?;
-    Ok(identity)
+    let (mut text, mut name) = (String::new(), None);
+    for option in options.unwrap_or_default().iter().map(ToString::to_string) {
+        let (own, given) =
+            option.split_once(BEFORE_NAME).map_or((option.as_str(), None), |(own, name)| (own, Some(name)));
+        text += own;
+        name = name.or(given.map(str::to_owned));
+    }
+    set_options(&mut identity, &text).map(|_| (identity, name))
 }
 
-/// Applies options as `CREATE TABLE` or `ALTER COLUMN` writes them.
-pub(super) fn set_options(identity: &mut Identity, text: &str) -> Result<Option<Restart>> {
+/// Applies the options of a sequence or of an identity column.
+pub(crate) fn set_options(identity: &mut Identity, text: &str) -> Result<Option<Restart>> {
     let text = text.to_lowercase().replace("- ", "-").replace("+ ", "+");
     let mut words = text.split_whitespace().filter(|word| !["set", "by", "with"].contains(word)).peekable();
     let expected = |what: &str, found: Option<&str>| {
-        let text = format!("identity options: expected {what}, found {}", found.unwrap_or("nothing"));
+        let text = format!("sequence options: expected {what}, found {}", found.unwrap_or("nothing"));
         Error::invalid(text).with(Condition::Syntax)
     };
     let number = |word: Option<&str>| {
@@ -121,28 +128,45 @@ impl Alteration {
         }
     }
 
-    pub(super) fn apply(&self, table: &Table, column: &str, change: &mut GenerationChange) -> Result<()> {
+    pub(crate) fn apply(&self, table: &Table, column: &str, change: &mut GenerationChange) -> Result<()> {
         let field = Shape::of(table).column(column)?;
-        let refused = |why: &str| Err(Error::invalid(format!("column {column} of table {} {why}", table.name)));
+        let refused = |why: &str| {
+            Err(Error::invalid(format!("column {column} of table {} {why}", table.name))
+                .in_postgresql(Refinement::WRONG_STATE))
+        };
         let generation = &mut change.generation;
+        // A `SERIAL` was an identity before cluster version 4, so it still takes these changes.
+        if matches!(self, Self::Set(_) | Self::DropIdentity { if_exists: false }) {
+            serial::make_identity(generation, field);
+        }
+        let is_serial = generation.identities.get(column).is_some_and(|identity| identity.serial.is_some());
         let (identity, restart) = match self {
             Self::DropIdentity { if_exists } => {
-                let is_done = generation.identities.remove(column).is_some() || *if_exists;
+                let is_done = (!is_serial && generation.identities.remove(column).is_some()) || *if_exists;
                 return if is_done { Ok(()) } else { refused("is not an identity column") };
             }
             Self::DropExpression { if_exists } => {
                 let is_done = generation.expressions.remove(column).is_some() || *if_exists;
                 return if is_done { Ok(()) } else { refused("is not a generated column") };
             }
-            Self::Add(_) if generation.has(column) || change.base.constraints.defaults.contains_key(column) => {
+            Self::Add(..) if generation.has(column) || change.base.constraints.defaults.contains_key(column) => {
                 return refused("already has a default, an identity or a generation expression");
             }
-            Self::Add(_) if field.is_nullable() && !table.primary_key.contains(field.name()) => {
+            Self::Add(..)
+                if field.is_nullable()
+                    && !table.primary_key.contains(field.name())
+                    && table.not_null_check(column).is_none() =>
+            {
                 return refused("must be NOT NULL to become an identity column");
             }
-            Self::Add(identity) => (*identity, Some(Restart::AtStart)),
+            Self::Add(identity, name) => {
+                if let Some(name) = name {
+                    generation.sequences.entry(column.to_owned()).or_default().push(serial::requested(name.clone()));
+                }
+                (*identity, Some(Restart::AtStart))
+            }
             Self::Set(options) => {
-                let Some(mut identity) = generation.identities.get(column).copied() else {
+                let Some(mut identity) = generation.identities.get(column).copied().filter(|_| !is_serial) else {
                     return refused("is not an identity column");
                 };
                 let restart = set_options(&mut identity, options)?;

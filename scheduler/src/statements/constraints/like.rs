@@ -27,8 +27,14 @@ pub(crate) fn elements(table: &Table, included: &[&str]) -> Result<Vec<String>> 
     let (constraints, generation) = (table.constraints()?, table.generation()?);
     let mut lines = Vec::new();
     for field in visible(&table.schema.0).fields() {
-        let default = constraints.defaults.get(field.name()).filter(|_| included.contains(&DEFAULTS));
-        let counted = generation.identities.get(field.name()).filter(|_| included.contains(&IDENTITY));
+        // A `SERIAL` gets a sequence of its own, so that the new table does not depend on this one.
+        let own = super::serial::as_identity(&generation, field).or(generation.identities.get(field.name()).copied());
+        let shared = own.and_then(|own| own.serial).map(ancho_control::state::NamedSequence::call);
+        let default =
+            constraints.defaults.get(field.name()).or(shared.as_ref()).filter(|_| included.contains(&DEFAULTS));
+        let is_serial = generation.identities.get(field.name()).is_some_and(|identity| identity.serial.is_some());
+        let is_included = included.contains(&IDENTITY) || (is_serial && included.contains(&DEFAULTS));
+        let counted = own.as_ref().filter(|own| own.serial.is_none() && is_included);
         let generated = generation.expressions.get(field.name()).filter(|_| included.contains(&GENERATED));
         let mut parts = vec![column(&field.as_ref().clone().with_nullable(field.is_nullable() && counted.is_none()))];
         parts.extend(default.map(|sql| format!("DEFAULT {sql}")));

@@ -8,5 +8,6 @@ pub(super) mod identity;
 pub(super) mod like;
 pub(super) mod names;
 pub(super) mod options;
+pub(super) mod serial;
 pub(crate) mod text;
 pub(super) mod validate;

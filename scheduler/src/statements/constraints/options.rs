@@ -54,7 +54,7 @@ impl Declarations {
         let is_key = column.options.iter().any(|option| matches!(option.option, ColumnOption::PrimaryKey(_)));
         if let Some(integer) = serial(&column.data_type) {
             column.data_type = integer;
-            self.identities.push((name.clone(), Identity::new(IdentityKind::ByDefault)));
+            self.identities.push((name.clone(), Identity::new(IdentityKind::Serial)));
         }
         for option in mem::take(&mut column.options) {
             self.take_option(&name, &option, is_key)?;
@@ -95,7 +95,9 @@ impl Declarations {
                 self.expressions.push((own, value.clone()));
             }
             ColumnOption::Generated { generated_as, sequence_options, generation_expr: None, .. } => {
-                self.identities.push((own, identity::declared(generated_as, sequence_options.as_deref())?));
+                let (declared, name) = identity::declared(generated_as, sequence_options.as_deref())?;
+                self.sequence_names.extend(name.map(|name| (own.clone(), name)));
+                self.identities.push((own, declared));
             }
             ColumnOption::Identity(
                 IdentityPropertyKind::Identity(property) | IdentityPropertyKind::Autoincrement(property),

@@ -120,8 +120,10 @@ impl StatementContext {
         let (mut held, memory) = caller.unless_gone(Box::pin(hold(attempt, rows, &fields))).await?;
         let writer = Box::new(self.writer().clone().with_draws(Draws::of(attempt)));
         let stored = Translation::of(state, &table, form)?.map(|translation| Box::new(translation.in_new_order()));
-        if let Some(generator) = Box::pin(writer.generator(stored.as_deref().unwrap_or(&table), kind)).await? {
-            let completed = caller.unless_gone(generator.complete(&held)).await;
+        if let Some(generator) =
+            Box::pin(writer.generator(&writer.view(Some(attempt)), stored.as_deref().unwrap_or(&table), kind)).await?
+        {
+            let completed = caller.unless_gone(generator.complete(&held, caller)).await;
             held = completed
                 .map_err(|error| self.hide_values(error, &table.name, matches!(kind, WriteKind::Change(_))))?;
         }

@@ -38,6 +38,7 @@ impl StatementContext {
                 self.drop_temporary().await?;
                 self.locks.unlock_all(self.session()?);
                 self.session()?.deallocate(&Deallocate::All)?;
+                self.session()?.forget_values();
                 self.reset_all()
             }
             (SessionCommand::DiscardTemporary, _) => {
@@ -48,6 +49,10 @@ impl StatementContext {
                 self.assign(&name, value, is_local, Setter::Statement).await
             }
             (SessionCommand::ShowCustom(_), _) => Err(Error::invalid("this statement yields rows; run it as a query")),
+            (SessionCommand::DiscardSequences, _) => {
+                self.request.session.iter().for_each(ancho_frontend::session::Session::forget_values);
+                Ok(())
+            }
             (SessionCommand::Nothing, _) => Ok(()),
         }
     }

@@ -207,7 +207,8 @@ fn definition(state: &ClusterState, past: &Past, name: TableName, is_admin: bool
         params.retain(|name, _| !is_of_snapshots(name) && !is_of_cold_tier(name) && name != DURABILITY);
     }
     let partition_by = partitioning(state, past, &schema)?;
-    new_table(name, schema, partition_by, key, params)
+    let mut table = new_table(name, schema, partition_by, key, params)?;
+    crate::statements::constraints::serial::detach(state, &mut table).map(|()| table)
 }
 
 /// The `PARTITION BY` of the former rows. Its columns cannot be renamed while it is in force.

@@ -199,7 +199,11 @@ impl ClusterState {
     /// Sets the counters of a new table.
     pub(super) fn begin_sequences(&mut self, table: &Table) {
         let generation = table.generation().unwrap_or_default();
-        self.follow_sequences(&table.name.schema, &Generation::default(), &generation);
+        // A copy shares the counters of its table, also a lost one.
+        let mut shared = generation.clone();
+        shared
+            .retain_sequences(|_, own| self.sequence(own.id).is_some_and(|listed| listed.stored.as_ref() == Some(own)));
+        self.follow_sequences(&table.name.schema, &shared, &generation);
         let columns = generation.identities.keys().filter(|column| generation.drawn_by(column).is_none()).cloned();
         let counter = |column: String| table.sequence(&column).ok().map(|s| (column, Counter::at(s.start, true)));
         if table.generates() {
@@ -217,6 +221,13 @@ impl ClusterState {
             let mut counters = self.counters(former);
             counters.values_mut().for_each(|counter| counter.verified = false);
             self.store_counters(copy, &counters);
+        }
+        // The copy may have gained its primary key.
+        let Some(table) = self.tables.get(&copy).cloned() else { return };
+        for column in &table.primary_key {
+            if let Some(sequence) = self.sequence_of(&table, column) {
+                self.unverify_counter(&sequence.counter);
+            }
         }
     }
 

@@ -15,6 +15,7 @@ use xxhash_rust::xxh64::xxh64;
 
 use super::{CounterKey, GENERATION, Generation, Sequence};
 use crate::state::{
+    Access, Privilege,
     apply::Applied,
     cluster::{ClusterState, Table, TableName},
     command::Outcome,
@@ -304,6 +305,18 @@ impl ClusterState {
             return Err(Error::already_exists(format!("relation {name} already exists")));
         }
         Ok(())
+    }
+
+    /// Checks that a user has one of these privileges on a sequence. Who may alter its table has all.
+    ///
+    /// # Errors
+    /// `PermissionDenied`.
+    pub fn check_sequence_use(access: &Access, sequence: &FoundSequence, any_of: &[Privilege]) -> Result<()> {
+        let table = sequence.column.as_ref().map(|its| &its.table_name);
+        let is_allowed = any_of.iter().any(|privilege| access.holds_on_sequence(*privilege, &sequence.name))
+            || table.is_some_and(|table| access.holds(Privilege::Alter, table));
+        let names = || Vec::from_iter(any_of.iter().map(|privilege| privilege.name())).join(" or ");
+        access.unless(is_allowed, || format!("{} on sequence {}", names(), sequence.name))
     }
 
     /// Refuses the name of a sequence for a table or view.

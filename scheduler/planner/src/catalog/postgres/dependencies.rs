@@ -12,7 +12,7 @@ use super::{
 pub(super) const PG_CLASS: u32 = 1259;
 pub(super) const PG_CONSTRAINT: u32 = 2606;
 pub(super) const PG_NAMESPACE: u32 = 2615;
-const PG_ATTRDEF: u32 = 2604;
+pub(super) const PG_ATTRDEF: u32 = 2604;
 const PG_PROC: u32 = 1255;
 const PG_REWRITE: u32 = 2618;
 

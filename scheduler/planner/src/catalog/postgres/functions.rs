@@ -90,6 +90,11 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
             scalar(1..=2, Text, |c, a| Ok(relation(c, &a[0])?.and_then(|view| c.view_definition(view)).into()))
         }
         "pg_get_serial_sequence" => scalar(2..=2, Text, serial_sequence),
+        "pg_sequence_last_value" => scalar(1..=1, Int8, super::sequences::last_value),
+        "has_sequence_privilege" => scalar(2..=3, Bool, privileges::on_sequence),
+        "pg_type_is_visible" => scalar(1..=1, Bool, |c, a| {
+            Ok(a[0].oid().and_then(|oid| c.enum_of(oid)).is_none_or(|(own, _)| c.is_type_in_path(&own.name)).into())
+        }),
         "pg_get_userbyid" => scalar(1..=1, Text, user_name),
         "obj_description" => scalar(1..=2, Text, description),
         "col_description" => scalar(2..=2, Text, |c, a| {
@@ -124,8 +129,7 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         "pg_is_in_recovery" | "pg_is_wal_replay_paused" => scalar(0..=0, Bool, |_, _| Ok(false.into())),
         "pg_table_is_visible" => scalar(1..=1, Bool, |c, a| Ok(relation(c, &a[0])?.map(|r| c.is_in_path(r)).into())),
         // All of these are in `pg_catalog`.
-        "pg_type_is_visible"
-        | "pg_collation_is_visible"
+        "pg_collation_is_visible"
         | "pg_opclass_is_visible"
         | "pg_operator_is_visible"
         | "pg_statistics_obj_is_visible" => scalar(1..=1, Bool, |_, _| Ok(true.into())),
@@ -171,7 +175,10 @@ fn names(catalog: &Catalog, class: Class, list: &Value) -> Result<Value> {
     list.map_items(|item| Ok(lookups::name(catalog, class, item).into()))
 }
 
-fn format_type(_: &Catalog, arguments: &[Value]) -> Result<Value> {
+fn format_type(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
+    if let Some(name) = arguments[0].oid().and_then(|oid| catalog.enum_name(oid)) {
+        return Ok(name.into());
+    }
     let modifier = arguments[1].int().and_then(|modifier| i32::try_from(modifier).ok()).unwrap_or(-1);
     Ok(match arguments[0].oid() {
         Some(0) => "-".into(),
@@ -216,7 +223,12 @@ fn description(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
         |table: &str| arguments[0].oid().filter(|_| arguments.get(1).is_none_or(|named| named.text() == Some(table)));
     let of_relation = oid_in("pg_class").and_then(|oid| catalog.relations.get(&oid)?.comment.as_deref());
     let of_constraint = || catalog.constraint_comment(oid_in("pg_constraint")?);
-    Ok(of_relation.or_else(of_constraint).or_else(|| catalog.schema_comment(oid_in("pg_namespace")?)).into())
+    let of_type = || catalog.enum_of(oid_in("pg_type")?).filter(|(_, is_array)| !is_array)?.0.comment.as_deref();
+    Ok(of_relation
+        .or_else(of_constraint)
+        .or_else(of_type)
+        .or_else(|| catalog.schema_comment(oid_in("pg_namespace")?))
+        .into())
 }
 
 fn bytes(relation: &Relation) -> u64 {
@@ -250,7 +262,8 @@ pub(super) fn function(name: &str, catalog: &Arc<Catalog>) -> Option<Arc<ScalarU
 impl CatalogFunction {
     fn argument(&self, call: &ScalarFunctionArgs, at: usize) -> Result<Vec<Value>> {
         if self.name == "pg_typeof" {
-            return Ok(vec![PgType::of(&call.arg_fields[at]).oid().into(); call.number_rows]);
+            let oid = self.catalog.type_of(&super::model::Column::of(&call.arg_fields[at]));
+            return Ok(vec![oid.into(); call.number_rows]);
         }
         let mut values = from_array(call.args[at].to_array(call.number_rows)?.as_ref())?;
         if self.name == "format_type" && at == 1 {

@@ -35,6 +35,7 @@ pub(super) fn function_oid(name: &str) -> u32 {
 pub(super) fn type_functions() -> &'static BTreeMap<u32, String> {
     static ALL: LazyLock<BTreeMap<u32, String>> = LazyLock::new(|| {
         let names = PgType::all().flat_map(|pg_type| ["in", "out", "recv", "send"].map(|end| pg_type.function(end)));
+        let names = names.chain(["in", "out", "recv", "send"].map(|end| format!("enum_{end}")));
         names.map(|name| (function_oid(&name), name)).collect()
     });
     &ALL
@@ -45,7 +46,7 @@ pub(super) fn find(catalog: &Catalog, class: Class, name: &Value) -> Option<u32>
     let text = name.text().filter(|text| text.len() <= MAX_NAME_BYTES)?;
     let name = TableReference::parse_str(text);
     match (class, name.schema()) {
-        (Class::Type, _) => type_named(text).map(PgType::oid),
+        (Class::Type, _) => type_named(text).map(PgType::oid).or_else(|| catalog.find_enum(text)),
         _ if name.catalog().is_some_and(|database| database != CATALOG) => None,
         (Class::Relation, None) => catalog.find_unqualified(name.table()),
         (Class::Relation, Some(TEMPORARY_SCHEMA)) => catalog.find(catalog.scope.temporary.as_ref()?, name.table()),
@@ -99,7 +100,7 @@ pub(super) fn name(catalog: &Catalog, class: Class, value: &Value) -> Option<Str
     let name = match class {
         _ if oid == 0 => Some("-".to_owned()),
         Class::Relation => catalog.relations.get(&oid).map(|relation| catalog.short_name(relation)),
-        Class::Type => PgType::from_oid(oid).map(|pg_type| pg_type.sql_name(-1)),
+        Class::Type => PgType::from_oid(oid).map(|pg_type| pg_type.sql_name(-1)).or_else(|| catalog.enum_name(oid)),
         Class::Schema => catalog.schema_name(oid).map(|name| quote_ident(name)),
         Class::Role => catalog.role_name(oid).map(|name| quote_ident(name)),
         Class::Function => type_functions().get(&oid).cloned().or_else(|| routines::name(catalog, oid)),

@@ -48,6 +48,7 @@ pub(super) struct Catalog {
     pub functions: BTreeMap<u32, Arc<Function>>,
     /// By the OID of the table.
     pub details: BTreeMap<u32, Details>,
+    pub sequences: BTreeMap<u32, ancho_control::state::FoundSequence>,
     taken: HashSet<u32>,
 }
 
@@ -79,6 +80,10 @@ pub(super) struct Column {
     pub generated: Option<String>,
     pub identity: Option<(IdentityKind, Sequence)>,
     pub sequence: Option<u32>,
+    /// The sequences in its default.
+    pub draws_from: Vec<u32>,
+    /// Its own or that of its elements. `pg_type` is text then.
+    pub enum_type: Option<u32>,
     pub comment: Option<String>,
 }
 
@@ -122,6 +127,7 @@ impl Catalog {
             constraints: BTreeMap::new(),
             functions: BTreeMap::new(),
             details: BTreeMap::new(),
+            sequences: BTreeMap::new(),
             taken: HashSet::new(),
         };
         for name in state.schema_names().filter(|name| scope.sees(name) && !is_internal_schema(name)) {
@@ -132,6 +138,7 @@ impl Catalog {
         }
         catalog.add_roles();
         catalog.add_relations(&state)?;
+        catalog.add_sequences();
         for function in state.functions() {
             if let Some(schema) = catalog.schemas.get(&function.name.schema).copied() {
                 let name = format!("{} {}", function.parameters.len(), function.name.table);
@@ -262,12 +269,15 @@ impl Column {
             generated: None,
             identity: None,
             sequence: None,
+            draws_from: Vec::new(),
+            enum_type: None,
             comment: None,
         }
     }
 
     pub fn of(field: &Field) -> Self {
-        Self::new(field.name(), PgType::of(field), PgType::modifier(field))
+        let enum_type = ancho_common::text_types::MarkedType::enum_of(field);
+        Self { enum_type, ..Self::new(field.name(), PgType::of(field), PgType::modifier(field)) }
     }
 
     pub fn expression(&self) -> Option<&String> {

@@ -50,12 +50,18 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
             datctype: "C.UTF-8"),
         "pg_depend" => {
             dependencies::fill(catalog, rows);
-            relations_of_one_kind(table, catalog, rows);
+            super::sequences::fill(table, catalog, rows);
+            super::enums::fill(table, catalog, rows);
         }
+        "pg_sequence" | "pg_sequences" => super::sequences::fill(table, catalog, rows),
+        "pg_enum" => super::enums::fill(table, catalog, rows),
         "pg_index" => indexes::fill(catalog, rows),
         "pg_opclass" => indexes::classes(catalog, rows),
         "pg_rewrite" => dependencies::rules(catalog, rows),
-        "pg_description" => descriptions(catalog, rows),
+        "pg_description" => {
+            descriptions(catalog, rows);
+            super::enums::fill(table, catalog, rows);
+        }
         "pg_language" => row!(rows, oid: routines::SQL, lanname: "sql", lanowner: DATABASE_OWNER, lanpltrusted: true),
         "pg_namespace" => {
             let grants = Granted::of(catalog);
@@ -78,7 +84,10 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
         "pg_locks" => super::connection::locks(catalog, rows),
         "pg_settings" => super::connection::settings(catalog, rows),
         "pg_tablespace" => row!(rows, oid: TABLESPACE, spcname: "pg_default", spcowner: DATABASE_OWNER),
-        "pg_type" => types(rows),
+        "pg_type" => {
+            types(rows);
+            super::enums::fill(table, catalog, rows);
+        }
         _ => relations_of_one_kind(table, catalog, rows),
     }
 }
@@ -155,16 +164,6 @@ fn relations_of_one_kind(name: &str, catalog: &Catalog, rows: &mut Rows) {
                 definition: catalog.view_definition(relation)),
             ("pg_indexes", Kind::Index { table, .. }) => row!(rows, schemaname: schema, indexname: own_name,
                 tablename: &catalog.relations[table].name.table, indexdef: catalog.index_definition(relation, false)),
-            ("pg_sequence", Kind::Sequence { pg_type, options, .. }) => row!(rows, seqrelid: *oid,
-                seqtypid: pg_type.oid(), seqstart: options.start, seqincrement: options.increment, seqmax: options.max,
-                seqmin: options.min, seqcache: 1_i64, seqcycle: options.cycle),
-            ("pg_sequences", Kind::Sequence { pg_type, options, .. }) => row!(rows, schemaname: schema,
-                sequencename: own_name, sequenceowner: owner(), data_type: pg_type.oid(), start_value: options.start,
-                min_value: options.min, max_value: options.max, increment_by: options.increment, cycle: options.cycle,
-                cache_size: 1_i64),
-            // Views bind by name, so they depend on no particular table.
-            ("pg_depend", Kind::Sequence { table, column, .. }) => row!(rows, classid: PG_CLASS, objid: *oid,
-                refclassid: PG_CLASS, refobjid: *table, refobjsubid: *column, deptype: 'i'),
             _ => {}
         }
     }
@@ -175,9 +174,11 @@ fn attributes(catalog: &Catalog, rows: &mut Rows) {
     for (oid, relation) in &catalog.relations {
         for (at, column) in relation.columns.iter().enumerate().filter(|(_, own)| catalog.sees_column(relation, own)) {
             let identity = column.identity.map_or("", |(kind, _)| if kind == IdentityKind::Always { "a" } else { "d" });
-            let pg_type = column.pg_type;
+            // An enum value takes the room of an OID, and has no collation.
+            let of_enum = catalog.enum_of_column(column).map(|(_, array)| PgType { base: Base::Oid, array });
+            let pg_type = of_enum.unwrap_or(column.pg_type);
             let tuning = catalog.details.get(oid).and_then(|details| details.columns.get(&column.name));
-            row!(rows, attrelid: *oid, attname: &column.name, atttypid: pg_type.oid(),
+            row!(rows, attrelid: *oid, attname: &column.name, atttypid: catalog.type_of(column),
                 attstattarget: tuning.and_then(|tuning| tuning.statistics).unwrap_or(-1),
                 attcompression: tuning.and_then(|tuning| tuning.compression).map(String::from).unwrap_or_default(),
                 attoptions: tuning.map(|tuning| tuning.options.clone()).filter(|options| !options.is_empty()),

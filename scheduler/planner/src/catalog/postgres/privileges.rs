@@ -86,6 +86,20 @@ pub(super) fn on_column(catalog: &Catalog, arguments: &[Value]) -> Result<Value>
     on_relation(table, Part::Column(&column.name), &access, &arguments[2])
 }
 
+pub(super) fn on_sequence(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
+    let (access, rest) = subject(catalog, arguments, 2)?;
+    let Some(relation) = lookups::relation(catalog, &rest[0])? else { return Ok(Value::Null) };
+    let sequence = catalog
+        .sequences
+        .get(&relation.oid)
+        .ok_or_else(|| crate::catalog::object_ids::not_a_sequence(&relation.name))?;
+    any_of(&rest[1], access.has_role(Role::Admin), &|name| {
+        let privilege =
+            [Privilege::Usage, Privilege::Select, Privilege::Update].into_iter().find(|own| own.name() == name)?;
+        Some(ancho_control::state::ClusterState::check_sequence_use(&access, sequence, &[privilege]).is_ok())
+    })
+}
+
 pub(super) fn on_schema(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
     let (access, arguments) = subject(catalog, arguments, 2)?;
     let oid = lookups::by_exact_name(catalog, Class::Schema, &arguments[0])?;

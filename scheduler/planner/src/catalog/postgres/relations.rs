@@ -40,7 +40,7 @@ impl Catalog {
             && layouts::find(&name.schema, &name.table).is_none()
     }
 
-    fn add(&mut self, relation: Relation) {
+    pub fn add(&mut self, relation: Relation) {
         // An index may have the name of a table.
         if matches!(relation.kind, Kind::Table { .. } | Kind::View(_)) || !self.by_name.contains_key(&relation.name) {
             self.by_name.insert(relation.name.clone(), relation.oid);
@@ -48,7 +48,7 @@ impl Catalog {
         self.relations.insert(relation.oid, relation);
     }
 
-    /// Adds an index or a sequence of a table.
+    /// Adds an index of a table.
     fn add_part(&mut self, table: &Relation, oid: u32, name: String, kind: Kind, columns: Vec<Column>) {
         let name = TableName { schema: table.name.schema.clone(), table: name };
         self.add(Relation {
@@ -77,10 +77,11 @@ impl Catalog {
             column.default = declared.defaults.get(name).map(|sql| written(sql));
             column.generated = generation.expressions.get(name).map(|generated| written(&generated.sql));
             if let Some(identity) = generation.identities.get(name) {
-                let (options, sequence) = (identity.sequence(field)?, self.new_oid("sequence", oid, name));
-                (column.identity, column.sequence) = (Some((identity.kind, options)), Some(sequence));
-                let kind = Kind::Sequence { table: oid, column: at + 1, pg_type: column.pg_type, options };
-                self.add_part(&new, sequence, format!("{}_{name}_seq", table.name.table), kind, Vec::new());
+                column.not_null = true;
+                match identity.serial {
+                    Some(id) => column.default = Some(ancho_control::state::NamedSequence::call(id)),
+                    None => column.identity = Some((identity.kind, identity.sequence(field)?)),
+                }
             }
         }
         if !table.primary_key.is_empty() {

@@ -28,6 +28,7 @@ pub(super) fn fill(view: &str, catalog: &Catalog, rows: &mut Rows) {
                     pad_attribute: "NO PAD");
             }
         }
+        "sequences" => super::sequences::fill(view, catalog, rows),
         "view_table_usage" => view_table_usage(catalog, rows),
         "table_privileges" | "role_table_grants" | "column_privileges" | "role_column_grants" | "usage_privileges"
         | "role_usage_grants" => granted::fill(view, catalog, rows),
@@ -94,7 +95,9 @@ fn numeric(column: &Column) -> [Option<i32>; 3] {
 fn columns(catalog: &Catalog, relation: &Relation, rows: &mut Rows) {
     for (at, column) in relation.columns.iter().enumerate().filter(|(_, own)| catalog.sees_column(relation, own)) {
         let (pg_type, [precision, radix, scale]) = (column.pg_type, numeric(column));
-        let is_string = pg_type.category() == 'S';
+        let of_enum = catalog.enum_of_column(column);
+        let is_string = pg_type.category() == 'S' && of_enum.is_none();
+        let scalar = if of_enum.is_some() { "USER-DEFINED".to_owned() } else { pg_type.sql_name(-1) };
         let length = (is_string && column.modifier >= 4).then_some(column.modifier - 4);
         let digits = match pg_type.category() {
             'D' if pg_type.base == Base::Date => Some(0),
@@ -105,12 +108,14 @@ fn columns(catalog: &Catalog, relation: &Relation, rows: &mut Rows) {
         row!(rows, table_catalog: CATALOG, table_schema: &relation.name.schema, table_name: &relation.name.table,
             column_name: &column.name, ordinal_position: at + 1, column_default: column.default.as_ref(),
             is_nullable: yes(!column.not_null),
-            data_type: if pg_type.category() == 'A' { "ARRAY".to_owned() } else { pg_type.sql_name(-1) },
+            data_type: if pg_type.category() == 'A' { "ARRAY".to_owned() } else { scalar },
             character_maximum_length: length,
             character_octet_length: is_string.then(|| length.map_or(1 << 30, |length| length.saturating_mul(4))),
             numeric_precision: precision, numeric_precision_radix: radix, numeric_scale: scale,
-            datetime_precision: digits, udt_catalog: CATALOG, udt_schema: PG_CATALOG,
-            udt_name: pg_type.name().into_owned(), dtd_identifier: (at + 1).to_string(), is_self_referencing: "NO",
+            datetime_precision: digits, udt_catalog: CATALOG,
+            udt_schema: of_enum.map_or(PG_CATALOG, |(own, _)| own.name.schema.as_str()),
+            udt_name: of_enum.map_or_else(|| pg_type.name().into_owned(), |(own, array)| super::enums::internal_name(own, array)),
+            dtd_identifier: (at + 1).to_string(), is_self_referencing: "NO",
             is_identity: yes(kind.is_some()),
             identity_generation: kind.map(|kind| if kind == IdentityKind::Always { "ALWAYS" } else { "BY DEFAULT" }),
             identity_start: sequence.map(|sequence| sequence.start.to_string()),

@@ -72,6 +72,15 @@ impl Catalog {
             {
                 missing.insert(name.span.start, called.name.schema.clone());
             }
+            if let Expr::Cast { data_type, .. } = part
+                && let Some(ObjectName(parts)) = crate::catalog::object_ids::custom_name(&mut data_type.clone())
+                && let [ObjectNamePart::Identifier(name)] = parts.as_slice()
+                && let Some(id) = bindings.get(&ancho_control::state::EnumType::binding(None, &folded(name)))
+                && let Some(own) = id.parse().ok().and_then(|id| self.state.enum_type(id))
+                && !self.is_type_in_path(&own.name)
+            {
+                missing.insert(name.span.start, own.name.schema.clone());
+            }
             ControlFlow::Continue(())
         });
         // Qualifying tells tables from common table expressions.

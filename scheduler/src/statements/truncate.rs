@@ -1,0 +1,83 @@
+//! `TRUNCATE` of several tables, with `CASCADE`, and with `RESTART IDENTITY`.
+use ancho_common::{
+    error::{Error, Result},
+    release::ClusterVersion,
+    sql_text::quoted_identifier,
+};
+use ancho_control::state::{ClusterState, TableName};
+use ancho_frontend::caller::Caller;
+use ancho_planner::catalog::federation::writable;
+use futures::FutureExt;
+
+use super::{constraints::alter::restart_command, dml::Change};
+use crate::context::StatementContext;
+
+/// The other tables whose foreign keys lead to these.
+fn referencing(state: &ClusterState, mut reached: Vec<TableName>) -> Vec<TableName> {
+    let named = reached.len();
+    while let Some(table) = state.listed().find(|table| {
+        !reached.contains(&table.name)
+            && state.foreign_keys(table.id).any(|(.., target)| reached.contains(&target.name))
+    }) {
+        reached.push(table.name.clone());
+    }
+    reached.split_off(named)
+}
+
+impl StatementContext {
+    /// `TRUNCATE a, b` and `TRUNCATE … CASCADE`.
+    pub(super) async fn truncate_all(&self, truncate: &Change, caller: &Caller) -> Result<u64> {
+        let (each, state) = (&truncate.truncations().unwrap_or_default(), self.state().await?);
+        let names = each.iter().map(Change::table).collect::<Result<Vec<_>>>()?;
+        let others = &if truncate.cascades() { referencing(&state, names) } else { Vec::new() };
+        if let ([only], []) = (each.as_slice(), others.as_slice()) {
+            return self.truncate(only, caller).await;
+        }
+        let all = |engine: Self| {
+            let all = async move {
+                let (mut rows, caller) = (0, &caller.unnamed());
+                for one in each {
+                    rows += engine.truncate(one, caller).await?;
+                }
+                for name in others {
+                    let (schema, table) = (quoted_identifier(&name.schema), quoted_identifier(&name.table));
+                    let restart = if truncate.restarts_identity() { "RESTART IDENTITY" } else { "" };
+                    rows += engine.run_nested(&format!("TRUNCATE {schema}.{table} {restart}"), caller).await?;
+                    engine.request.notices.add(format!("truncate cascades to table {name}"));
+                }
+                Ok::<u64, Error>(rows)
+            };
+            all.boxed()
+        };
+        self.atomically(caller, all).await
+    }
+
+    async fn truncate(&self, one: &Change, caller: &Caller) -> Result<u64> {
+        self.permit.lock().target = Some(one.table()?);
+        if one.restarts_identity() {
+            self.restart(one, caller).boxed().await
+        } else {
+            self.change(one, None, caller).boxed().await
+        }
+    }
+
+    /// `TRUNCATE … RESTART IDENTITY`.
+    pub(super) async fn restart(&self, truncate: &Change, caller: &Caller) -> Result<u64> {
+        let (name, state) = (&truncate.table()?, self.state().await?);
+        let has_sequences = !writable(&state, name)?.sequences().is_empty();
+        if has_sequences && self.transaction().is_some() {
+            state.require(ClusterVersion::V4, "TRUNCATE … RESTART IDENTITY in a transaction, or of several tables,")?;
+        }
+        let rows = Box::pin(self.change(truncate, None, caller)).await?;
+        if has_sequences {
+            let restarted = self.write_attempts(|state, _| async move {
+                let command = restart_command(&state, &*writable(&state, name)?)?;
+                Ok(self.define(command, &caller.unnamed()).await?)
+            });
+            restarted
+                .await
+                .map_err(|error| error.context("the table was emptied, but its identity was not restarted"))?;
+        }
+        Ok(rows)
+    }
+}
