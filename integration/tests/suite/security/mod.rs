@@ -6,6 +6,7 @@ mod jwt;
 mod lifecycle;
 mod matrix;
 mod openapi;
+mod policies;
 mod postgres;
 mod roles;
 mod server;

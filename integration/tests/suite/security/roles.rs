@@ -24,7 +24,7 @@ async fn start() -> Result<Server> {
 }
 
 /// Runs the lines of a script on Ancho and on PostgreSQL: as admin, or after `name> ` in that user's connection.
-async fn compare(script: &str) -> Result<()> {
+pub(super) async fn compare(script: &str) -> Result<()> {
     let _turn = turns::shared().await?;
     let (server, postgres) = tokio::try_join!(start(), Postgres::start())?;
     postgres.execute("CREATE ROLE admin LOGIN SUPERUSER").await?;

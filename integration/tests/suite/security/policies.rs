@@ -1,0 +1,302 @@
+//! Row policies: PostgreSQL's answers, and nothing that tells of the hidden rows and columns.
+use std::{sync::Arc, time::Duration};
+
+use ancho_common::error::ErrorKind;
+use ancho_integration::{
+    client::{Client, first_column, sorted_rows},
+    run, turns,
+};
+use anyhow::{Result, ensure};
+use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
+use bytes::Bytes;
+use futures::{SinkExt, TryStreamExt};
+
+use super::{roles::compare, server::Server};
+use crate::postgres::harness::{connect, rows};
+
+const PASSWORD: &str = "a%20long%20password";
+
+#[test]
+fn reads_give_the_answers_of_postgresql() {
+    run(compare(include_str!("policies/reads.sql")));
+}
+
+#[test]
+fn writes_give_the_answers_of_postgresql() {
+    run(compare(include_str!("policies/writes.sql")));
+}
+
+#[test]
+fn definitions_give_the_answers_of_postgresql() {
+    run(compare(include_str!("policies/definitions.sql")));
+}
+
+async fn start() -> Result<Server> {
+    Server::start(1, 1, Duration::from_secs(600)).await
+}
+
+async fn all(client: &Client, statements: &[&str]) -> Result<()> {
+    for sql in statements {
+        client.update(sql).await.map_err(|failure| anyhow::anyhow!("{sql}: {failure}"))?;
+    }
+    Ok(())
+}
+
+async fn column(client: &Client, sql: &str) -> Result<Vec<String>> {
+    first_column(&client.query(sql).await?)
+}
+
+async fn refused(client: &Client, sql: &str, kind: ErrorKind) -> Result<()> {
+    let outcome = client.update(sql).await;
+    ensure!(outcome.as_ref().is_err_and(|failure| failure.kind() == kind), "{sql}: {outcome:?}");
+    Ok(())
+}
+
+/// A new user's API key.
+async fn user(admin: &Client, name: &str, role: &str) -> Result<String> {
+    admin.update(&format!("CREATE USER {name} PASSWORD 'a long password' ROLE {role}")).await?;
+    Ok(column(admin, &format!("CREATE API KEY {name} FOR {name}")).await?.remove(0))
+}
+
+/// Two datasets over one file, of which `live` stores no rows; and the results cache.
+async fn apply_datasets(server: &Server, hidden: &str) -> Result<()> {
+    let path = server.files.join("rows.csv");
+    std::fs::write(&path, format!("tenant,n\nann,10\n{hidden}"))?;
+    let from = format!("from: 'file://{}'", path.display());
+    let spec = format!(
+        "runtime:\n  caching:\n    sql_results:\n      enabled: true\n      item_ttl: 1h\ndatasets:\n  \
+         - {{name: loaded, {from}, acceleration: {{enabled: true}}}}\n  - {{name: live, {from}, acceleration: {{enabled: false}}}}\n"
+    );
+    server.admin()?.apply(&spec).await?;
+    Ok(())
+}
+
+/// One of two clusters, in which `ann` and `rita` may read the same.
+struct Side {
+    server: Server,
+    keys: Vec<(&'static str, String)>,
+}
+
+impl Side {
+    /// With `has_more`, the hidden rows are many, and make the probes' expressions fail.
+    async fn new(has_more: bool) -> Result<Self> {
+        let server = start().await?;
+        let admin = server.admin()?;
+        let (count, secret) = if has_more { (500, "a") } else { (0, "b") };
+        let keys = vec![("ann", user(&admin, "ann", "none").await?), ("rita", user(&admin, "rita", "read").await?)];
+        apply_datasets(&server, if has_more { "bob,0\nbob,7\n" } else { "" }).await?;
+        let setup = [
+            "CREATE TABLE t (id INT PRIMARY KEY, tenant TEXT, n INT, note TEXT, secret TEXT) \
+             WITH (indexes = 'n', maintained_aggregates = 'count(*); count(*), sum(n) GROUP BY tenant') \
+             PARTITION BY (bucket(2, id))",
+            &format!(
+                "INSERT INTO t SELECT * FROM (VALUES (1, 'ann', 10, '1', '{secret}'), (2, 'ann', 20, '2', NULL)) \
+                 UNION ALL SELECT 100 + value, 'bob', value % 2 * 99, 'x', 'c' FROM range({count})"
+            ),
+            "UPDATE t SET note = '3' WHERE id = 2",
+            "CREATE TABLE teams (team TEXT, member TEXT)",
+            "INSERT INTO teams VALUES ('red', 'ann'), ('red', 'rita')",
+            "CREATE TABLE orders (id INT, team TEXT, amount INT) PARTITION BY (team)",
+            &format!(
+                "INSERT INTO orders SELECT 1, 'red', 10 UNION ALL SELECT value, 't' || value % 3, 0 FROM range({count})"
+            ),
+            "CREATE POLICY own ON t USING (tenant = current_user)",
+            "CREATE POLICY own ON loaded USING (tenant = current_user)",
+            "CREATE POLICY own ON live USING (tenant = current_user)",
+            "CREATE POLICY own ON orders USING (team IN (SELECT team FROM teams WHERE member = current_user))",
+            "CREATE VIEW masked AS SELECT id, CASE WHEN current_user = 'admin' THEN secret END AS secret FROM t WHERE id < 3",
+            "GRANT SELECT (id, tenant, n, note), UPDATE ON t TO ann",
+            "GRANT SELECT, INSERT, DELETE ON orders TO ann",
+            "GRANT SELECT ON teams, masked, loaded, live TO ann",
+            "GRANT CREATE ON SCHEMA public TO ann",
+        ];
+        all(&admin, &setup).await?;
+        // Plans and results from before the policies held must not serve.
+        let ann = server.client()?.with_token(&keys[0].1);
+        for sql in PROBES.lines().filter(|sql| sql.starts_with("SELECT")) {
+            for client in [&admin, &ann] {
+                drop(client.query(sql).await);
+            }
+        }
+        for table in ["t", "orders", "loaded", "live"] {
+            admin.update(&format!("ALTER TABLE {table} ENABLE ROW LEVEL SECURITY")).await?;
+        }
+        Ok(Self { server, keys })
+    }
+
+    /// What each user gets over each protocol.
+    async fn answers(&self) -> Result<Vec<String>> {
+        let (http, mut answers) = (reqwest::Client::builder().no_proxy().build()?, Vec::new());
+        let url = self.server.http_url(0);
+        for (name, key) in &self.keys {
+            let flight = self.server.client()?.with_token(key);
+            let port = connect(&self.server.postgres_url(name, PASSWORD)).await?;
+            for sql in PROBES.lines() {
+                // The second run finds warm caches.
+                for _ in 0..2 {
+                    let answer = flight.query(sql).await.map(|answer| sorted_rows(&answer).ok());
+                    answers.push(format!("{name}, Flight SQL: {sql}: {:?}", answer.map_err(|own| own.to_string())));
+                }
+                let answer = rows(&port, sql).await;
+                let answer = answer.map_err(|error| error.as_db_error().map(|own| format!("{:?} {own}", own.code())));
+                answers.push(format!("{name}, PostgreSQL: {sql}: {answer:?}"));
+                let response = http.post(format!("{url}/v1/sql")).bearer_auth(key).body(sql).send().await?;
+                answers.push(format!("{name}, HTTP: {sql}: {} {}", response.status(), response.text().await?.trim()));
+            }
+        }
+        Ok(answers)
+    }
+}
+
+const PROBES: &str = include_str!("policies/probes.sql");
+
+#[test]
+fn clusters_that_differ_in_hidden_rows_and_columns_answer_alike() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (few, many) = tokio::try_join!(Side::new(false), Side::new(true))?;
+        let (wanted, found) = tokio::try_join!(few.answers(), many.answers())?;
+        let differences = wanted.iter().zip(&found).filter(|(wanted, found)| wanted != found);
+        let differences = Vec::from_iter(differences.map(|(wanted, found)| format!("{wanted}\n{found}")));
+        ensure!(differences.is_empty(), "{}", differences.join("\n"));
+        // Equal answers prove nothing if all are errors.
+        for expected in [
+            r#"ann, Flight SQL: SELECT count(*) AS c FROM t: Ok(Some([["2"]]))"#,
+            r#"ann, PostgreSQL: SELECT id FROM t WHERE 100 / n > 4 ORDER BY id: Ok(["1", "2"])"#,
+            r#"ann, PostgreSQL: SELECT id, note FROM t FOR VERSION AS OF 1 ORDER BY id: Ok(["1|1", "2|2"])"#,
+            r#"ann, PostgreSQL: SELECT * FROM live ORDER BY tenant: Ok(["ann|10"])"#,
+            r#"rita, HTTP: SELECT count(*) AS c FROM orders: 200 OK [{"c":1}]"#,
+        ] {
+            ensure!(found.iter().any(|answer| answer == expected), "{expected}\n{}", found.join("\n"));
+        }
+        ensure!(column(&many.server.admin()?, "SELECT count(*) FROM t").await? == ["502"]);
+        few.server.stop().await;
+        many.server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
+fn look_ups_keep_their_short_path_and_jwts_their_own_plans() {
+    run(async {
+        const LOOK_UP: &str = "SELECT n FROM t WHERE id = 1";
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let setup = [
+            "CREATE TABLE t (id BIGINT PRIMARY KEY, tenant TEXT, n BIGINT)",
+            "INSERT INTO t VALUES (1, 'red', 10), (2, 'jwt:eve', 20)",
+            "CREATE ROLE staff",
+            "GRANT SELECT ON t TO PUBLIC",
+            "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+            "CREATE POLICY own ON t USING (tenant = current_user OR tenant = current_setting('app.tenant', true))",
+            "CREATE POLICY everything ON t TO staff USING (TRUE)",
+        ];
+        all(&server.admin()?, &setup).await?;
+        let as_eve = |roles: &[&str]| -> Result<Client> {
+            Ok(server.client()?.with_token(&server.provider.sign_for("eve", roles)?))
+        };
+        let (member, stranger) = (as_eve(&["staff"])?, as_eve(&["other"])?);
+        for _ in 0..2 {
+            ensure!(column(&member, LOOK_UP).await? == ["10"]);
+            ensure!(column(&stranger, LOOK_UP).await?.is_empty());
+            ensure!(column(&member, "SELECT sum(n) FROM t").await? == ["30"]);
+            ensure!(column(&stranger, "SELECT sum(n) FROM t").await? == ["20"]);
+        }
+        stranger.update("SET app.tenant = 'red'").await?;
+        ensure!(column(&stranger, LOOK_UP).await? == ["10"]);
+        let plans = column(&stranger, &format!("EXPLAIN {LOOK_UP}")).await?;
+        ensure!(plans.iter().any(|kind| kind == "short_path"), "{plans:?}");
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
+fn loads_are_checked_and_the_role_write_is_restricted() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let admin = server.admin()?;
+        let setup = [
+            "CREATE TABLE t (id BIGINT PRIMARY KEY, tenant TEXT)",
+            "INSERT INTO t VALUES (1, 'bob')",
+            "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+            "CREATE POLICY own ON t USING (tenant = current_user)",
+        ];
+        all(&admin, &setup).await?;
+        let wes = server.client()?.with_token(&user(&admin, "wes", "write").await?);
+        let batch = |id: i64, tenant: &str| {
+            let (id, tenant) = (Int64Array::from(vec![id]), StringArray::from(vec![tenant]));
+            RecordBatch::try_from_iter([("id", Arc::new(id) as ArrayRef), ("tenant", Arc::new(tenant) as ArrayRef)])
+        };
+        wes.append("t", batch(2, "wes")?).await?;
+        ensure!(wes.append("t", batch(3, "bob")?).await.is_err_and(|own| own.kind() == ErrorKind::PermissionDenied));
+        // Neither replaces the hidden row of its key.
+        ensure!(wes.append("t", batch(1, "wes")?).await.is_err_and(|own| own.kind() == ErrorKind::Invalid));
+        refused(&wes, "INSERT INTO t VALUES (1, 'wes')", ErrorKind::Invalid).await?;
+        for sql in [
+            "INSERT OR REPLACE INTO t VALUES (1, 'wes')",
+            "INSERT OVERWRITE t VALUES (4, 'wes')",
+            "INSERT INTO t SELECT id + 10, 'wes' FROM __ancho_rows.t ON CONFLICT DO NOTHING",
+            "UPDATE t SET t.tenant = 'bob'",
+            "TRUNCATE t",
+            "DROP TABLE t",
+            "CREATE OR REPLACE TABLE t AS SELECT * FROM t",
+            "ALTER TABLE t RENAME TO u",
+            "ALTER TABLE t DISABLE ROW LEVEL SECURITY",
+            "CREATE SNAPSHOT OF t",
+            "RESTORE TABLE t TO VERSION 1",
+        ] {
+            refused(&wes, sql, ErrorKind::PermissionDenied).await?;
+        }
+
+        let port = connect(&server.postgres_url("wes", PASSWORD)).await?;
+        for (row, state) in [("5\twes\n", None), ("6\tbob\n", Some("42501"))] {
+            let copied = async {
+                let mut sink = Box::pin(port.copy_in::<_, Bytes>("COPY t FROM STDIN").await?);
+                sink.send(Bytes::from_static(row.as_bytes())).await?;
+                sink.as_mut().finish().await
+            };
+            let error = copied.await.err();
+            ensure!(error.as_ref().and_then(|error| Some(error.code()?.code())) == state, "{row}: {error:?}");
+        }
+        let exported: Vec<Bytes> = port.copy_out("COPY t TO STDOUT").await?.try_collect().await?;
+        ensure!(exported.concat().len() == "2\twes\n5\twes\n".len(), "{exported:?}");
+        drop(port);
+        ensure!(column(&admin, "SELECT tenant FROM t ORDER BY id").await? == ["bob", "wes", "wes"]);
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
+fn policies_outlast_reloads_replacements_and_drops() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let admin = server.admin()?;
+        let rita = server.client()?.with_token(&user(&admin, "rita", "read").await?);
+        apply_datasets(&server, "rita,1\n").await?;
+        admin.update("CREATE TABLE t WITH (undo_retention = '1h') AS SELECT * FROM loaded").await?;
+        for table in ["t", "loaded"] {
+            admin.update(&format!("ALTER TABLE {table} ENABLE ROW LEVEL SECURITY")).await?;
+            admin.update(&format!("CREATE POLICY own ON {table} USING ({table}.tenant = current_user)")).await?;
+        }
+        std::fs::write(server.files.join("rows.csv"), "tenant,n\nann,10\nrita,2\n")?;
+        admin.action("ancho.refresh", r#"{"table": "loaded"}"#).await?;
+        ensure!(column(&rita, "SELECT n FROM loaded").await? == ["2"]);
+        for (change, table, seen) in [
+            ("RESTORE TABLE t TO VERSION 1 AS copied", "copied", "1"),
+            ("CREATE OR REPLACE TABLE t WITH (undo_retention = '1h') AS SELECT * FROM loaded", "t", "2"),
+            ("ALTER TABLE t PARTITION BY (bucket(2, n))", "t", "2"),
+            ("DROP TABLE t", "copied", "1"),
+            ("UNDROP TABLE t AS back", "back", "2"),
+        ] {
+            admin.update(change).await?;
+            let found = column(&rita, &format!("SELECT n FROM {table}")).await?;
+            ensure!(found == [seen], "{change}: {found:?}");
+        }
+        server.stop().await;
+        Ok(())
+    });
+}
