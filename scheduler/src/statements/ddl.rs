@@ -5,7 +5,6 @@ use ancho_common::{
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
     partition::limit::check_new_partitions,
-    release::ClusterVersion,
     spec::settings,
     table_options::{CLUSTER_BY, TableOptions, UnsupportedTypeAction, check_table_option},
 };
@@ -39,7 +38,10 @@ use datafusion::{
 
 use super::{
     arrow_types,
-    constraints::declare::{Declarations, check_name},
+    constraints::{
+        declare::{Declarations, check_name},
+        names::stored_key_name,
+    },
     dml::check_clauses,
     text_columns,
 };
@@ -108,12 +110,10 @@ pub async fn create_request(
     let primary_key = primary_key(&create.constraints, &schema)?;
     let name = table_name(&create.name)?;
     let mut table = new_table(name, schema, partition_by, primary_key, params)?;
-    if let Some(name) = key_name.filter(|name| *name != format!("{}_pkey", table.name.table)) {
-        check_name(&name)?;
-        let topology = session.config().get_extension::<Topology>();
-        if topology.is_some_and(|topology| topology.state.cluster_version() >= ClusterVersion::V4) {
-            table.params.insert(KEY_NAME.to_owned(), name);
-        }
+    key_name.as_deref().map_or(Ok(()), check_name)?;
+    if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| !table.primary_key.is_empty()) {
+        let name = stored_key_name(&topology.state, &table.name, key_name);
+        table.params.extend(name.map(|name| (KEY_NAME.to_owned(), name)));
     }
     check_new_partitions(&table.name.to_string(), 0, table.partitions.len())?;
     ancho_planner::catalog::aggregates::check_filters(session, &table.schema.0, &table.params)?;

@@ -131,6 +131,8 @@ COMMIT
 SELECT * FROM renamed ORDER BY k
 BEGIN; ALTER TABLE renamed ALTER k TYPE SMALLINT; DROP TABLE renamed; CREATE TABLE renamed (k TEXT); INSERT INTO renamed VALUES ('1'); ALTER TABLE renamed ALTER k TYPE INT USING k::int; COMMIT
 SELECT k + 1 FROM renamed
+CREATE TABLE bills (k INT PRIMARY KEY); ALTER TABLE bills RENAME TO invoices; CREATE TABLE bills (k INT PRIMARY KEY)
+SELECT conrelid::regclass::text, conname FROM pg_constraint WHERE conname LIKE 'bills%' ORDER BY 1
 CREATE TABLE a (id INT, x INT, y TEXT, unused INT)
 CREATE TABLE b (id INT, x INT)
 INSERT INTO a VALUES (1, 10, 'one', 0), (2, 20, 'two', 0)
@@ -141,6 +143,7 @@ CREATE VIEW joined AS SELECT a.id, a.x, o.x AS other, public.a.y FROM a JOIN b o
 CREATE VIEW merged AS SELECT id, y FROM a JOIN b USING (id)
 CREATE VIEW hidden AS WITH a AS (SELECT 5 AS x) SELECT x, (SELECT max(x) FROM public.a) AS most FROM a
 CREATE VIEW above AS SELECT next FROM plain
+CREATE MATERIALIZED VIEW kept AS SELECT sum(x) AS total FROM a
 BEGIN; ALTER TABLE a RENAME TO c; ALTER TABLE c RENAME x TO z; SELECT * FROM joined
 ROLLBACK
 SELECT * FROM joined
@@ -156,9 +159,13 @@ SELECT id, x, other, y FROM joined
 SELECT * FROM merged
 SELECT * FROM hidden
 SELECT * FROM above ORDER BY 1
+UPDATE c SET "New X" = 1
+REFRESH MATERIALIZED VIEW kept
+SELECT * FROM kept
 ALTER TABLE c DROP unused CASCADE
 SELECT count(*) FROM pg_views WHERE schemaname = 'public'
 ALTER TABLE c DROP y RESTRICT
 ALTER TABLE c DROP "New X" CASCADE
 SELECT viewname FROM pg_views WHERE schemaname = 'public' ORDER BY 1
 SELECT * FROM merged
+SELECT * FROM kept

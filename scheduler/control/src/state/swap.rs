@@ -78,14 +78,13 @@ impl ClusterState {
         let swaps: Vec<&TableSwap> =
             steps.iter().filter_map(|step| if let Step::Swap(swap) = step { Some(&**swap) } else { None }).collect();
         for first in swaps.iter().filter(|swap| swaps.iter().all(|earlier| earlier.copy != swap.former)) {
-            let mut chain = vec![*first];
-            for swap in &swaps {
-                if chain.last().is_some_and(|last| last.copy == swap.former) {
-                    self.remove_table(swap.former);
-                    chain.push(swap);
-                }
+            let (id, mut last, mut changes) = (first.former, first.copy, vec![first.change.clone()]);
+            while let Some(swap) = swaps.iter().find(|swap| swap.former == last) {
+                changes.extend(self.existing_table(last)?.alterations.iter().map(|made| made.change.clone()));
+                changes.push(swap.change.clone());
+                self.remove_table(last);
+                last = swap.copy;
             }
-            let (id, last) = (first.former, chain.last().map_or(first.copy, |swap| swap.copy));
             let committed = before.existing_table(id)?;
             let original = Arc::new(Table { name: committed.name.clone(), ..Table::clone(self.existing_table(id)?) });
             let Ok(copy) = self.existing_table(last).cloned() else {
@@ -102,8 +101,7 @@ impl ClusterState {
             if let Some(stored) = before.stored_table(id) {
                 self.queue_superseded(stored);
             }
-            let change = ColumnChange::list(changes_until_copied(&chain, steps));
-            self.take_copy(&original, &copy, (change, first.write_id), now_ms);
+            self.take_copy(&original, &copy, (ColumnChange::list(changes), first.write_id), now_ms);
         }
         Ok(())
     }
@@ -149,14 +147,4 @@ impl ClusterState {
             self.record_first_write(id, now_ms);
         }
     }
-}
-
-/// The changes that lead from the columns of the original to those that its last copy began with.
-fn changes_until_copied(chain: &[&TableSwap], steps: &[Step]) -> Vec<ColumnChange> {
-    let is_copied = |table: TableId| chain.iter().any(|swap| swap.former == table);
-    let change = |step: &Step| match step {
-        Step::Swap(swap) if is_copied(swap.former) => Some(swap.change.clone()),
-        _ => None,
-    };
-    steps.iter().filter_map(change).collect()
 }

@@ -37,7 +37,6 @@ pub(crate) use self::{
     parse::{NewColumn, is_immediate},
     plan::{Plan, check_change},
     rewrite::Rewrite,
-    types::planned,
 };
 use super::{
     cluster_by::cluster_by, constraints::validate::table_of, indexes::IndexStatement, partition_by::PartitionBy,

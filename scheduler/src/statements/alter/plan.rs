@@ -25,7 +25,7 @@ use crate::{
     statements::constraints::{
         alter::{column_command, command_of, editable, unchanged},
         declare::Shape,
-        names::{check_key_name, no_constraint},
+        names::{check_key_name, no_constraint, stored_key_name},
         text,
     },
     write::routes,
@@ -251,11 +251,10 @@ impl Plan {
             let text = format!("table {} has a primary key already", table.name);
             return Err(Error::invalid(text).refined(Refinement::BadDefinition));
         }
-        let is_stored = |name: &&String| **name != table.key_name() && state.cluster_version() >= ClusterVersion::V4;
-        let name = key.name.as_ref().filter(is_stored).cloned();
-        if let Some(name) = &name {
+        if let Some(name) = &key.name {
             check_key_name(state, table, name)?;
         }
+        let name = stored_key_name(state, &table.name, key.name.clone());
         self.begin_copy(state)?;
         self.rewrite.table.primary_key.clone_from(&key.columns);
         self.rewrite.table.params.extend(name.map(|name| (KEY_NAME.to_owned(), name)));

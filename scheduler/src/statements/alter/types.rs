@@ -35,7 +35,7 @@ use crate::{
 };
 
 /// A column as it would be in a table that is created with it.
-pub(crate) async fn planned(session: &SessionState, column: &ColumnDef) -> Result<Field> {
+pub(super) async fn planned(session: &SessionState, column: &ColumnDef) -> Result<Field> {
     let (written, span, mut column) = (&column.data_type, positions::of_type(column), column.clone());
     text_columns::replace_type(session, &mut column);
     let columns = planned_column(session, column).await.map_err(|error| error.at(span))?;

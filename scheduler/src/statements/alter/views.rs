@@ -7,9 +7,10 @@ use ancho_common::{
     dialect::SqlDialect,
     error::{Condition, Error, Refinement, Result},
     release::ClusterVersion,
+    spec::query::StoredQuery,
 };
 use ancho_control::state::{
-    ClusterState, Command, DropBehavior, ObjectChange, Schema, Table, TableName, View, definitions::Step,
+    ClusterState, Command, DropBehavior, KEY_NAME, ObjectChange, Schema, Table, TableName, View, definitions::Step,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{
@@ -20,13 +21,32 @@ use datafusion::logical_expr::sqlparser::ast;
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{parse::Action, view_text};
-use crate::{context::StatementContext, datasets::queries::plan::as_view};
+use crate::{context::StatementContext, datasets::queries::plan::as_view, statements::constraints::names::name_key};
 
 /// What a dropped column is called while it is found out which views use it.
 const DROPPED: &str = "__ancho_dropped";
 
-fn readers<'a>(state: &'a ClusterState, name: &'a TableName) -> impl Iterator<Item = &'a Arc<View>> {
-    state.views().filter(move |view| view.reads.contains(name))
+/// The views of any kind that name a table or view.
+fn readers(state: &ClusterState, name: &TableName) -> Result<Vec<View>> {
+    let mut all = Vec::new();
+    for dependent in state.dependent_views(&BTreeSet::from([name.clone()])) {
+        all.extend(Some(view_of(state, &dependent)?).filter(|view| view.reads.contains(name)));
+    }
+    Ok(all)
+}
+
+/// A view, or the plain one with the query of a materialized view.
+fn view_of(state: &ClusterState, name: &TableName) -> Result<View> {
+    match state.table(name).and_then(|table| table.dataset.as_ref()) {
+        Some(dataset) => Ok(View { name: name.clone(), ..as_view(&dataset.spec()?)? }),
+        None => state.existing_view(name).map(|view| View::clone(view)),
+    }
+}
+
+/// A table, if the name of its primary key comes from its own.
+fn with_unnamed_key<'a>(state: &'a ClusterState, name: &TableName) -> Option<&'a Arc<Table>> {
+    let table = state.table(name).filter(|table| table.dataset.is_none())?;
+    (!table.primary_key.is_empty() && !table.params.contains_key(KEY_NAME)).then_some(table)
 }
 
 impl StatementContext {
@@ -34,7 +54,7 @@ impl StatementContext {
         self.dialect().is_postgresql() && state.cluster_version() >= ClusterVersion::V4
     }
 
-    /// Renames a table or a view of any kind, together with its name in the views that read it.
+    /// Renames a table or a view of any kind. In the dialect `postgresql`, views follow and a primary key keeps its name.
     pub(crate) fn rename_relation<'a>(&'a self, command: Command, caller: &'a Caller) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
             let names = match &command {
@@ -46,17 +66,23 @@ impl StatementContext {
                 _ => None,
             };
             let state = self.state().await?;
-            let is_read = |name: &TableName| state.has_relation(name) && readers(&state, name).next().is_some();
-            let Some((name, to)) = names.filter(|(name, _)| self.views_follow(&state) && is_read(name)) else {
+            let has_more = |name: &TableName| {
+                let is_read = !state.dependent_views(&BTreeSet::from([name.clone()])).is_empty();
+                state.has_relation(name) && (is_read || with_unnamed_key(&state, name).is_some())
+            };
+            let Some((name, to)) = names.filter(|(name, _)| self.views_follow(&state) && has_more(name)) else {
                 return self.define(command, caller).await;
             };
             let command = &command;
             let steps = |engine: Self| {
                 let steps = async move {
+                    if let Some(table) = with_unnamed_key(&*engine.state().await?, name) {
+                        engine.define(name_key(table, table.key_name()), &caller.unnamed()).await?;
+                    }
                     engine.define(command.clone(), &caller.unnamed()).await?;
                     let state = engine.state().await?;
-                    for view in readers(&state, name) {
-                        engine.replace_view(view_text::with_relation(view, name, to)?).await?;
+                    for view in readers(&state, name)? {
+                        engine.replace_view(view_text::with_relation(&view, name, to)?).await?;
                     }
                     Ok::<u64, Error>(0)
                 };
@@ -68,6 +94,16 @@ impl StatementContext {
 
     /// Its owner, grants and comments stay, whoever renames what it reads.
     async fn replace_view(&self, view: View) -> Result<()> {
+        let state = self.state().await?;
+        if let Some((table, dataset)) = state.table(&view.name).and_then(|table| Some((table, table.dataset.as_ref()?)))
+        {
+            let (View { sql, outputs, bindings, reads, .. }, mut spec) = (view, dataset.spec()?);
+            let reads = reads.into_iter().map(|name| (name.schema, name.table)).collect();
+            spec.set_query(&StoredQuery { sql, reads, bindings, outputs, ..spec.query().unwrap_or_default() })?;
+            let (id, params, definition) = (table.id, table.params.clone(), Some(spec.definition()));
+            let command = Command::SetParams { table: id, schema_version: table.schema_version, params, definition };
+            return self.defer(Step::Alter { table: id, command: Box::new(command.into()) }).await;
+        }
         let change = ObjectChange::CreateView { view, or_replace: true, if_not_exists: false };
         self.defer(Step::Apply(Box::new(Command::ChangeObjects(Box::new(change)).into()))).await
     }
@@ -99,7 +135,7 @@ impl StatementContext {
                 match action {
                     Action::RenameColumn { name, to } if table.schema.0.index_of(name).is_ok() => {
                         let state = with_table(&*self.state().await?, table.clone());
-                        for view in readers(&state, &table.name).filter(|_| self.views_follow(&state)) {
+                        for view in readers(&state, &table.name)?.iter().filter(|_| self.views_follow(&state)) {
                             if let Some(view) = view_text::with_column(&state, view, &table, (name, to))? {
                                 self.replace_view(view).await?;
                             }
@@ -153,10 +189,7 @@ impl StatementContext {
 
     /// Binds the query of a view of any kind, whoever may read it.
     async fn plan_view(&self, state: &Arc<ClusterState>, name: &TableName) -> Result<()> {
-        let view = match state.table(name).and_then(|table| table.dataset.as_ref()) {
-            Some(dataset) => as_view(&dataset.spec()?)?,
-            None => View::clone(state.existing_view(name)?),
-        };
+        let view = view_of(state, name)?;
         let query = ViewQuery::parse(&view.sql, &Names::View(&view))?;
         let dialect = Arc::new(SqlDialect::of_stored(&view.sql).0);
         let attempt = self.as_cluster().announcing(state)?.with_extension(dialect);

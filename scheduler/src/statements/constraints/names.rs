@@ -4,13 +4,13 @@ use ancho_common::{
     ids::TableId,
     release::ClusterVersion,
 };
-use ancho_control::state::{ClusterState, Command, ForeignKey, KEY_NAME, Table, definitions::Step};
+use ancho_control::state::{ClusterState, Command, ForeignKey, KEY_NAME, Table, TableName, definitions::Step};
 use ancho_frontend::caller::Caller;
 use futures::FutureExt;
 
 use super::{
     alter::unchanged,
-    declare::{check_name, name_taken},
+    declare::{check_name, free_name, name_taken},
     validate::table_of,
 };
 use crate::context::StatementContext;
@@ -53,6 +53,23 @@ pub(crate) fn check_key_name(state: &ClusterState, table: &Table, name: &str) ->
     Ok(())
 }
 
+/// What to store as the name of a new table's primary key: nothing for `<table>_pkey`. A name that the key of another table
+/// has kept gets a number.
+pub(crate) fn stored_key_name(state: &ClusterState, table: &TableName, given: Option<String>) -> Option<String> {
+    let default = format!("{}_pkey", table.table);
+    let neighbors = || state.listed().filter(|other| other.name.schema == table.schema && other.name != *table);
+    let is_taken = |name: &str| neighbors().any(|other| other.params.get(KEY_NAME).is_some_and(|own| own == name));
+    let name = free_name(given.as_ref().unwrap_or(&default), is_taken);
+    (name != default && state.cluster_version() >= ClusterVersion::V4).then_some(name)
+}
+
+/// The command that gives the primary key of a table a name.
+pub(crate) fn name_key(table: &Table, name: String) -> Command {
+    let mut params = table.params.clone();
+    params.insert(KEY_NAME.to_owned(), name);
+    Command::SetParams { table: table.id, schema_version: table.schema_version, params, definition: None }
+}
+
 impl StatementContext {
     /// Renames a constraint as a step of the transaction.
     pub(crate) async fn rename_constraint(&self, id: TableId, name: &str, to: &str) -> Result<()> {
@@ -61,7 +78,12 @@ impl StatementContext {
         let table = table_of(&state, id)?;
         let found = find(&state, table, name)?.ok_or_else(|| no_constraint(table, name))?;
         check_name(to)?;
+        let unique = table.constraints()?;
+        let is_index = |name: &str| unique.unique().any(|(own, _)| own == name) || table.key_name() == name;
         if find(&state, table, to)?.is_some() {
+            if is_index(name) && is_index(to) {
+                return Err(Error::already_exists(format!("index {to} already exists")));
+            }
             return Err(name_taken(&table.name, to));
         }
         let (mut change, unnamed) = (unchanged(&state, table)?, &Caller::default());
@@ -85,12 +107,7 @@ impl StatementContext {
             Named::PrimaryKey => {
                 check_key_name(&state, table, to)?;
                 let state = self.state().await?;
-                let Table { schema_version, params, .. } = &**table_of(&state, id)?;
-                let mut params = params.clone();
-                params.insert(KEY_NAME.to_owned(), to.to_owned());
-                let rename =
-                    Command::SetParams { table: id, schema_version: *schema_version, params, definition: None };
-                self.define(rename, unnamed).boxed().await.map(drop)
+                self.define(name_key(table_of(&state, id)?, to.to_owned()), unnamed).boxed().await.map(drop)
             }
         }
     }

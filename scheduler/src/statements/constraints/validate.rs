@@ -16,7 +16,7 @@ use futures::FutureExt;
 
 use super::{
     alter::{add_index, unchanged},
-    declare::{Declared, Rule, Shape, name_taken},
+    declare::{Declared, Shape, name_taken},
     names::{Named, find, no_constraint},
 };
 use crate::context::StatementContext;

@@ -133,7 +133,7 @@ impl Catalog {
 
     fn add_index(&mut self, table: &Relation, name: &str, form: IndexForm, key: Option<Rule>) -> u32 {
         let ((keys, columns), is_primary) = (indexes::columns(table, &form), matches!(key, Some(Rule::PrimaryKey)));
-        // The name of a primary key follows that of its table.
+        // The name of a primary key may follow that of its table.
         let oid = self.new_oid("index", table.oid, if is_primary { "" } else { name });
         let kind = Kind::Index { table: table.oid, keys, is_unique: key.is_some(), is_primary, form: Box::new(form) };
         self.add_part(table, oid, name.to_owned(), kind, columns);
