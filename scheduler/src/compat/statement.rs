@@ -85,7 +85,7 @@ impl Statement {
     fn of(current: Current) -> Option<Self> {
         Some(match current {
             Current::Query(statement) => Self::Query(statement),
-            Current::Explain { inner, analyze, verbose, tree } => {
+            Current::Explain { inner, analyze, verbose, tree, json: false } => {
                 Self::Explain { inner: Box::new(Self::of(*inner)?), analyze, verbose, tree }
             }
             Current::CreateTable(create) => Self::CreateTable(create),

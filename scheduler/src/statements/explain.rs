@@ -11,10 +11,11 @@ use arrow::{
     compute::concat_batches,
 };
 use datafusion::{logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter};
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 
 use super::{
     dml::{Planned, insert, with_typed_parameters},
+    explain_json,
     query::single,
     statement::Statement,
 };
@@ -27,7 +28,7 @@ impl StatementContext {
     pub(super) async fn explained(
         &self,
         inner: &Statement,
-        (analyze, verbose, tree): (bool, bool, bool),
+        [analyze, verbose, tree, json]: [bool; 4],
         parameters: Option<&RecordBatch>,
     ) -> Result<QueryStream> {
         if analyze && !matches!(inner, Statement::Query(_)) {
@@ -37,6 +38,9 @@ impl StatementContext {
         }
         let started = Instant::now();
         let mut context = self.only_reading(matches!(inner, Statement::Query(_))).into_owned();
+        if json {
+            return context.explained_as_json(inner, analyze, parameters).boxed().await.map(single);
+        }
         context.only_explains = !analyze;
         let batch = context
             .attempts(|state, attempt| async move {
@@ -51,6 +55,29 @@ impl StatementContext {
             })
             .await?;
         Ok(single(batch))
+    }
+
+    async fn explained_as_json(
+        mut self,
+        inner: &Statement,
+        analyze: bool,
+        parameters: Option<&RecordBatch>,
+    ) -> Result<RecordBatch> {
+        self.only_explains = true;
+        let planned = self.attempts(|state, attempt| async move {
+            explain_json::explain(&attempt, logical(&attempt, &state, inner, parameters).await?).await
+        });
+        let explained = &planned.await?;
+        if !analyze {
+            return explain_json::batch(explained.clone());
+        }
+        self.only_explains = false;
+        let analyzed = self.attempts(|state, attempt| async move {
+            let plan = logical(&attempt, &state, inner, parameters).await?;
+            let plan = plan.ok_or_else(|| Error::internal("a query has no plan"))?;
+            explain_json::analyze(&attempt, plan, explained.clone()).await
+        });
+        explain_json::batch(analyzed.await?)
     }
 }
 

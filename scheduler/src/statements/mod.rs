@@ -15,6 +15,7 @@ pub mod dml;
 mod drafts;
 pub(crate) mod effects;
 pub(crate) mod explain;
+mod explain_json;
 pub(crate) mod functions;
 pub(crate) mod grants;
 pub(crate) mod indexes;

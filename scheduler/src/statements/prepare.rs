@@ -75,9 +75,10 @@ impl StatementContext {
             Statement::User(statement) => statement.schemas(),
             Statement::Role(statement) => (none, statement.parameters()),
             Statement::Setting(statement) => (statement.schema(self.dialect()), none),
-            Statement::Explain { inner, .. } => {
+            Statement::Explain { inner, json, .. } => {
                 let plan = super::explain::logical(&attempt, &state, inner, None).await?;
-                (explain::schema(), plan.as_ref().map(parameter_schema).transpose()?.unwrap_or(none))
+                let schema = if *json { super::explain_json::schema() } else { explain::schema() };
+                (schema, plan.as_ref().map(parameter_schema).transpose()?.unwrap_or(none))
             }
             Statement::Insert(statement) => {
                 let write = Box::pin(dml::insert::plan(&attempt, &state, statement, None, false)).await?;

@@ -40,8 +40,11 @@ impl StatementContext {
             None => match self.parsed(sql).await? {
                 Statement::Query(statement) => (self.take_announced(call), Some(statement)),
                 Statement::Setting(statement) => return self.show_settings(&statement).map(single),
-                Statement::Explain { inner, analyze, verbose, tree } => {
-                    return self.hinted(sql)?.explained(&inner, (analyze, verbose, tree), parameters.as_ref()).await;
+                Statement::Explain { inner, analyze, verbose, tree, json } => {
+                    return self
+                        .hinted(sql)?
+                        .explained(&inner, [analyze, verbose, tree, json], parameters.as_ref())
+                        .await;
                 }
                 Statement::User(statement) => {
                     let run = async |engine: Self| statement.query(&engine).await;

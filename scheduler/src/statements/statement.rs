@@ -58,6 +58,8 @@ pub enum Statement {
         verbose: bool,
         /// As boxes rather than as indented lines.
         tree: bool,
+        /// As PostgreSQL's JSON.
+        json: bool,
     },
     /// `CREATE TABLE`, with or without a query.
     CreateTable(Box<CreateTable>),
@@ -205,7 +207,8 @@ impl Statement {
                 Some(query) => inspect::statement(text.verb(), Self::parse_standard(&query, names)?),
                 None => Self::parse_standard(text, names),
             },
-            Verb::Explain => users::refuse_explain(text).and_then(|()| Self::parse_standard(text, names)),
+            Verb::Explain => users::refuse_explain(text)
+                .and_then(|()| super::explain_json::parse(text, |sql| Self::parse_standard(sql, names))),
             _ => Self::parse_standard(text, names),
         }
     }
@@ -244,7 +247,7 @@ impl Statement {
                 let tree = is_tree(&explain.options)?;
                 let ExplainStatementOptions { analyze, verbose, .. } = explain.options;
                 let inner = Box::new(Self::classify(*explain.statement, names)?);
-                Ok(Self::Explain { inner, analyze, verbose, tree })
+                Ok(Self::Explain { inner, analyze, verbose, tree, json: false })
             }
             DfStatement::CopyTo(_) => Err(not_offered("this form of COPY", COPY)),
             DfStatement::CreateExternalTable(_) => {
@@ -424,7 +427,7 @@ fn is_tree(options: &ExplainStatementOptions) -> Result<bool> {
 }
 
 fn unknown_format(name: impl std::fmt::Display) -> Error {
-    Error::unsupported(format!("EXPLAIN FORMAT {name} is not offered; INDENT and TREE are"))
+    Error::unsupported(format!("EXPLAIN FORMAT {name} is not offered; INDENT and TREE are, and EXPLAIN (FORMAT JSON)"))
 }
 
 /// The parser's error, except where it would suggest formats of `EXPLAIN` that are refused, too.

@@ -28,8 +28,8 @@ impl Activity {
     }
 
     pub(crate) fn enter(&mut self, phase: Phase) {
-        let now = now_ms();
-        self.transaction_ms = self.transaction_ms.or(Some(now)).filter(|_| phase != Phase::Idle);
+        let (now, is_open) = (now_ms(), matches!(phase, Phase::Active | Phase::InTransaction));
+        self.transaction_ms = self.transaction_ms.or(Some(now)).filter(|_| is_open);
         (self.phase, self.since_ms) = (phase, now);
     }
 }

@@ -11,12 +11,23 @@ use ancho_common::{
     compute::network,
     error::{Condition, Error, Result},
     limits::watch,
+    tree::{PlanTree, Tree},
 };
-use arrow::{array::ArrayRef, datatypes::DataType};
+use arrow::{
+    array::{ArrayRef, BooleanArray},
+    datatypes::DataType,
+};
 use datafusion::{
+    common::{
+        Column,
+        tree_node::{Transformed, TreeNodeRecursion},
+    },
     error::Result as DfResult,
     execution::{FunctionRegistry, SessionState},
-    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
+    logical_expr::{
+        ColumnarValue, Expr, Filter, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+        SubqueryAlias, Volatility,
+    },
 };
 use futures::{FutureExt, future::BoxFuture};
 
@@ -37,17 +48,56 @@ pub type Body = Box<dyn Fn(Vec<ArrayRef>, usize) -> BoxFuture<'static, Result<Ar
 /// # Errors
 /// Never; the library's signature allows it.
 pub fn register(session: &mut SessionState, declaration: &'static Declaration, body: Body) -> Result<()> {
+    session.register_udf(Arc::new(function(declaration, body)))?;
+    Ok(())
+}
+
+fn function(declaration: &'static Declaration, body: Body) -> ScalarUDF {
     let signature = match declaration.forms {
         [[]] => Signature::nullary(Volatility::Volatile),
         _ => Signature::user_defined(Volatility::Volatile),
     };
-    session.register_udf(Arc::new(ScalarUDF::from(EffectFunction { declaration, signature, body })))?;
-    Ok(())
+    ScalarUDF::from(EffectFunction { declaration, signature, body })
 }
 
 pub(super) fn is_effect(function: &ScalarUDF) -> bool {
     function.inner().is::<EffectFunction>()
 }
+
+/// Keeps the optimizer from removing the calls in a subquery of `FROM` whose results nothing uses, as in
+/// `SELECT 1 FROM pg_advisory_lock(1)`: a filter that passes every row reads them.
+pub(crate) fn keep_calls(plan: LogicalPlan) -> DfResult<LogicalPlan> {
+    let is_call = |expr: &Expr| Ok(matches!(expr, Expr::ScalarFunction(call) if is_effect(&call.func)));
+    let results = |input: &LogicalPlan| {
+        let LogicalPlan::Projection(projection) = input else { return Vec::new() };
+        let columns = projection.expr.iter().zip(projection.schema.iter());
+        let called = columns.filter(|(expr, _)| expr.exists(is_call).unwrap_or(false));
+        called.map(|(_, field)| Expr::Column(Column::from(field))).collect()
+    };
+    let mut is_needed = false;
+    plan.apply_plans(|node| {
+        is_needed |= matches!(node, LogicalPlan::SubqueryAlias(alias) if !results(&alias.input).is_empty());
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    if !is_needed {
+        return Ok(plan);
+    }
+    let kept = plan.transform_plans_up(|node| {
+        let LogicalPlan::SubqueryAlias(alias) = &node else { return Ok(Transformed::no(node)) };
+        let mut input = Arc::clone(&alias.input);
+        for result in results(&alias.input) {
+            let pass: Body = Box::new(|_, rows| {
+                let all: ArrayRef = Arc::new(BooleanArray::from(vec![true; rows]));
+                std::future::ready(Ok(all)).boxed()
+            });
+            input = Arc::new(LogicalPlan::Filter(Filter::try_new(function(&KEEP, pass).call(vec![result]), input)?));
+        }
+        Ok(Transformed::yes(LogicalPlan::SubqueryAlias(SubqueryAlias::try_new(input, alias.alias.clone())?)))
+    });
+    Ok(kept?.data)
+}
+
+static KEEP: Declaration = Declaration { name: "ancho_keep", forms: &[&[DataType::Null]], returns: DataType::Boolean };
 
 struct EffectFunction {
     declaration: &'static Declaration,

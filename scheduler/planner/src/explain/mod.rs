@@ -2,6 +2,8 @@
 mod estimates;
 mod metrics;
 mod names;
+#[doc(hidden)]
+pub mod nodes;
 
 use std::{
     sync::Arc,

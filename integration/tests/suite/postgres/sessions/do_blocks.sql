@@ -15,7 +15,7 @@ SELECT * FROM t ORDER BY k
 -- Conditions
 DO $$ BEGIN IF NOT EXISTS (SELECT 1 FROM information_schema.columns WHERE table_name = 't' AND column_name = 'w') THEN ALTER TABLE t ADD w INT; END IF; END $$
 DO $$ BEGIN IF NOT EXISTS (SELECT 1 FROM information_schema.columns WHERE table_name = 't' AND column_name = 'w') THEN ALTER TABLE t ADD w INT; END IF; END $$
-DO 'BEGIN IF NULL THEN UPDATE t SET w = 1; ELSIF (SELECT count(*) FROM t) = 2 AND CASE WHEN true THEN true END THEN UPDATE t SET w = 2, v = ''k''; RETURN; ELSE UPDATE t SET w = 3; END IF; DELETE FROM t; END'
+DO 'BEGIN IF NULL THEN UPDATE t SET w = 1; ELSIF (SELECT count(*) FROM t) = 2 AND (CASE WHEN true THEN true END) THEN UPDATE t SET w = 2, v = ''k''; RETURN; ELSE UPDATE t SET w = 3; END IF; DELETE FROM t; END'
 DO LANGUAGE plpgsql $$ BEGIN EXECUTE 'INSERT INTO ' || quote_ident('t') || ' VALUES (6)'; END $$
 DO $$ BEGIN DELETE FROM t; IF EXISTS (SELECT 1 FROM pg_class WHERE relname = 't') THEN RAISE EXCEPTION 'found % of 100%%', 1 + 1; END IF; END $$
 SELECT * FROM t ORDER BY k

@@ -57,8 +57,9 @@ async fn play(script: &str, clients: Vec<Client>) -> Result<Vec<String>> {
     }
     let (mut waiting, mut answers) = (BTreeMap::new(), Vec::new());
     for line in script.lines().filter(|line| !line.starts_with('#')) {
-        let sql =
-            sessions.iter().fold(line[2..].to_owned(), |sql, (name, (id, _))| sql.replace(&format!("@{name}"), id));
+        let sql = sessions
+            .iter()
+            .fold(line[2..].trim().to_owned(), |sql, (name, (id, _))| sql.replace(&format!("@{name}"), id));
         let (id, client) = &sessions[&line[..1]];
         let query = match &line[1..2] {
             "&" => {
@@ -178,6 +179,24 @@ fn idle_sessions_end_and_lose_their_locks() {
         wait_for(&observer, COUNT, "0").await?;
         ensure!(open.commit().await.is_err());
         drop(observer);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn explain_gives_json_with_estimates() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().start().await?;
+        let client = connect(&cluster.postgres_url()).await?;
+        rows(&client, "CREATE TABLE t AS SELECT * FROM generate_series(1, 100) g (k)").await?;
+        let explained = rows(&client, "EXPLAIN (FORMAT JSON, COSTS) SELECT k, pg_advisory_lock(1) FROM t").await?;
+        let plan = &serde_json::from_str::<serde_json::Value>(&explained.concat())?[0]["Plan"];
+        ensure!(plan["Plan Rows"] == 100 && plan["Plans"][0]["Relation Name"] == "t", "{plan}");
+        ensure!(rows(&client, "SELECT count(*) FROM pg_locks").await? == ["0"]);
+        let analyzed = rows(&client, "EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) SELECT * FROM t WHERE k % 2 = 0").await?;
+        ensure!(serde_json::from_str::<serde_json::Value>(&analyzed.concat())?[0]["Plan"]["Actual Rows"] == 50);
+        drop(client);
         cluster.stop().await
     });
 }

@@ -150,7 +150,8 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
 /// It is beyond a limit, or has a form that is not supported.
 #[doc(hidden)]
 pub fn rewrite(plan: LogicalPlan, session: &SessionState) -> ancho_common::error::Result<LogicalPlan> {
-    ancho_sql::passes::run_enabled_on_plan(plan, &|name| is_enabled(session, name))
+    let plan = ancho_sql::passes::run_enabled_on_plan(plan, &|name| is_enabled(session, name))?;
+    Ok(crate::catalog::effects::keep_calls(plan)?)
 }
 
 /// The enabled rules of the cost-based phase.
