@@ -1,8 +1,9 @@
-//! Pushing projections down, but nothing out of a CASE or a lambda.
+//! Pushing projections down, but nothing out of a CASE or a lambda, and no computation below a filter.
 //!
 //! The engine's rule also takes parts of a nested loop join's filter that concern one side, and computes them for all rows of
 //! that side, also what stands in a branch of a CASE for the sake of the rows it is for (`CASE WHEN d <> 0 THEN n / d …`).
 //! And it moves a lambda to another input without renumbering its parameter, whose index may then be that of a column.
+//! Below a filter, a computation could fail on a row that the filter removes, which may be one that a policy hides.
 use std::sync::Arc;
 
 use ancho_common::tree::Tree;
@@ -10,12 +11,13 @@ use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     config::ConfigOptions,
     error::Result,
-    physical_expr::expressions::{CaseExpr, LambdaExpr, LambdaVariable},
+    physical_expr::expressions::{CaseExpr, Column, LambdaExpr, LambdaVariable},
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         ExecutionPlan, PhysicalExpr,
+        filter::FilterExec,
         joins::NestedLoopJoinExec,
-        projection::{ProjectionExec, remove_unnecessary_projections},
+        projection::{ProjectionExec, remove_unnecessary_projections, try_embed_projection},
     },
 };
 
@@ -28,11 +30,12 @@ pub struct PushProjections(pub Arc<dyn PhysicalOptimizerRule + Send + Sync>);
 
 impl PhysicalOptimizerRule for PushProjections {
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
-        let (mut has_branches, mut has_lambdas) = (false, false);
+        let (mut has_branches, mut has_lambdas, mut has_join_filters) = (false, false, false);
         plan.apply(|node| {
             let filter = node.downcast_ref::<NestedLoopJoinExec>().and_then(NestedLoopJoinExec::filter);
             has_branches |=
                 filter.is_some_and(|filter| chooses(filter.expression()) || has_lambda(filter.expression()));
+            has_join_filters |= filter.is_some();
             has_lambdas |= with_lambdas(node).is_some();
             Ok(TreeNodeRecursion::Continue)
         })?;
@@ -42,9 +45,13 @@ impl PhysicalOptimizerRule for PushProjections {
         };
         // Before, as a scan may take a projection in; and after, as merging two may nest their lambdas.
         let plan = renumber(plan)?;
-        renumber(match has_branches {
-            true => plan.transform_down(remove_unnecessary_projections).data()?,
-            false => self.0.optimize(plan, config)?,
+        let mut is_held_back = false;
+        let pushed = Arc::clone(&plan).transform_down(|node| push(node, &mut is_held_back)).data()?;
+        // The engine's rule adds only its treatment of those filters.
+        renumber(if has_join_filters && !has_branches && !is_held_back {
+            self.0.optimize(plan, config)?
+        } else {
+            pushed
         })
     }
 
@@ -55,6 +62,21 @@ impl PhysicalOptimizerRule for PushProjections {
     fn schema_check(&self) -> bool {
         true
     }
+}
+
+/// One step down. Sets `is_held_back` if the engine would have moved a computation below a filter.
+fn push(node: Arc<dyn ExecutionPlan>, is_held_back: &mut bool) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
+    let pushed = remove_unnecessary_projections(Arc::clone(&node))?;
+    if let Some(projection) = node.downcast_ref::<ProjectionExec>()
+        && let Some(filter) = projection.input().downcast_ref::<FilterExec>()
+        && pushed.data.downcast_ref::<FilterExec>().is_some()
+        && projection.expr().iter().any(|item| item.expr.downcast_ref::<Column>().is_none())
+    {
+        *is_held_back = true;
+        let narrowed = try_embed_projection(projection, filter)?;
+        return Ok(narrowed.map_or_else(|| Transformed::no(node), Transformed::yes));
+    }
+    Ok(pushed)
 }
 
 fn chooses(expr: &Arc<dyn PhysicalExpr>) -> bool {
