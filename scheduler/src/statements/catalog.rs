@@ -183,6 +183,7 @@ pub(super) async fn drop_tables(
         // No view may go with a table that cannot be dropped.
         check_droppable(state, names, if_exists)?;
         Box::pin(engine.drop_reading_policies(state, names, behavior, caller)).await?;
+        Box::pin(engine.drop_defaults_drawing(state, names, behavior, caller)).await?;
         let (stored, views): (Vec<TableName>, Vec<TableName>) =
             state.views_dropped_with(names, behavior)?.into_iter().partition(|name| state.is_materialized_view(name));
         for name in stored {

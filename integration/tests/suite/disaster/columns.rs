@@ -21,7 +21,10 @@ mod full {
             let mut cluster = cluster_of(1, 1).start().await?;
             cluster.client(0)?.update(CREATE).await?;
             expect(&cluster.client(0)?, INSERT, &["11"]).await?;
+            cluster.client(0)?.update("CREATE SEQUENCE s").await?;
+            expect(&cluster.client(0)?, "SELECT nextval('s')", &["1"]).await?;
             back_up(&mut cluster).await?;
+            expect(&cluster.client(0)?, "SELECT nextval('s')", &["2"]).await?;
             cluster.client(0)?.update("INSERT INTO t (a) SELECT 0 FROM generate_series(1, 5)").await?;
             // The executor may have been without a session, and then has not learnt of the commit.
             expect(&cluster.client(0)?, "SELECT count(DISTINCT n) FROM t", &["6"]).await?;
@@ -32,6 +35,7 @@ mod full {
             ensure!(restored, "{report}");
             client.update(INSERT).await?;
             expect(&client, "SELECT count(DISTINCT n) FROM t", &["7"]).await?;
+            expect(&client, "SELECT nextval('s') > 2", &["true"]).await?;
             cluster.stop().await
         });
     }

@@ -16,7 +16,7 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
         "a row replaces another with its primary key; NOT ENFORCED",
     ),
     ("CREATE OR REPLACE TABLE c (s TEXT COLLATE \"de_DE\")", "COLLATE \"de_DE\" on column s"),
-    ("CREATE OR REPLACE TABLE c (k INT GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME public.c_k))", "SEQUENCE NAME"),
+    ("CREATE OR REPLACE TABLE c (k INT GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME public.c_k CACHE 5))", "CACHE 5"),
     (
         "CREATE OR REPLACE TABLE c (k INT) WITH (replicas = 2) OPTIONS (indexes = 'k')",
         "each list of table options but the last",

@@ -14,6 +14,7 @@ mod protocol;
 mod query_forms;
 mod raw;
 mod schema_scripts;
+mod sequences;
 mod sessions;
 mod tools;
 mod transactions;

@@ -176,7 +176,7 @@ impl Run<'_> {
                 Ok(())
             };
             if table.constraints()?.defaults.iter().any(|(column, sql)| columns.contains(column) && spells(sql, from)) {
-                self.edit_table(&table.name, &in_defaults).await?;
+                self.engine.edit_definition(&table.name, &in_defaults, self.caller).await?;
             }
             let table = existing(&*self.engine.state().await?, &table.name)?;
             let mut rewrite = Rewrite::of(&table)?;

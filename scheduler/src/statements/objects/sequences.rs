@@ -1,13 +1,15 @@
 //! `CREATE`, `ALTER` and `DROP SEQUENCE`.
 use ancho_common::error::{Error, Refinement, Result};
 use ancho_control::state::{
-    AddedCommand, ClusterState, FoundSequence, GenerationChange, Identity, IdentityKind, NamedSequence, Owned,
-    OwningColumn, Privilege, SequenceChange, Table, TableName, lookup::existing,
+    AddedCommand, ClusterState, DropBehavior, FoundSequence, GenerationChange, Identity, IdentityKind, NamedSequence,
+    Owned, OwningColumn, Privilege, SequenceChange, Table, TableName, lookup::existing,
 };
+use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_ids::not_a_sequence;
 use futures::FutureExt;
 
 use super::{Action, Run};
+use crate::context::StatementContext;
 use crate::statements::constraints::{
     alter::{command_of, editable},
     declare::Shape,
@@ -213,19 +215,7 @@ impl Run<'_> {
 
     async fn drop_sequence(&self, state: &ClusterState, found: &FoundSequence, cascade: bool) -> Result<()> {
         for (table, column) in state.columns_drawing(found) {
-            if found.is_identity() || !cascade {
-                let advice =
-                    if found.is_identity() { "use DROP IDENTITY" } else { "drop its default, or write CASCADE" };
-                let text =
-                    format!("column {column} of table {} depends on sequence {}; {advice}", table.name, self.name);
-                return Err(Error::invalid(text).refined(Refinement::HasDependents));
-            }
-            let drop_default = |_: &Table, change: &mut GenerationChange| {
-                change.generation.identities.remove(&column);
-                change.base.constraints.defaults.remove(&column);
-                Ok(())
-            };
-            self.edit_table(&table.name, &drop_default).await?;
+            self.engine.drop_default_drawing(found, (&table.name, &column), cascade, self.caller).boxed().await?;
         }
         self.replace(found, None).await
     }
@@ -247,12 +237,61 @@ impl Run<'_> {
         self.edit_table(&its.table_name, &replace).await
     }
 
-    pub(super) async fn edit_table(&self, name: &TableName, edit: Edit<'_>) -> Result<()> {
-        let state = self.engine.state().await?;
+    async fn edit_table(&self, name: &TableName, edit: Edit<'_>) -> Result<()> {
+        self.engine.edit_definition(name, edit, self.caller).await
+    }
+}
+
+impl StatementContext {
+    /// Before tables are dropped with their sequences: refuses or drops the defaults of other tables that draw from those.
+    pub(in crate::statements) async fn drop_defaults_drawing(
+        &self,
+        state: &ClusterState,
+        dropped: &[TableName],
+        behavior: DropBehavior,
+        caller: &Caller,
+    ) -> Result<()> {
+        let sequences =
+            Vec::from_iter(dropped.iter().filter_map(|name| state.table(name)).flat_map(|own| own.sequences()));
+        for found in &sequences {
+            for (table, column) in state.columns_drawing(found) {
+                if !dropped.contains(&table.name) {
+                    let (cascade, caller) = (behavior == DropBehavior::Cascade, &caller.unnamed());
+                    self.drop_default_drawing(found, (&table.name, &column), cascade, caller).boxed().await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn drop_default_drawing(
+        &self,
+        found: &FoundSequence,
+        (table, column): (&TableName, &String),
+        cascade: bool,
+        caller: &Caller,
+    ) -> Result<()> {
+        let is_its_identity = found.is_identity()
+            && found.column.as_ref().is_some_and(|its| its.table_name == *table && its.column == *column);
+        if is_its_identity || !cascade {
+            let advice = if is_its_identity { "use DROP IDENTITY" } else { "drop its default, or write CASCADE" };
+            let text = format!("column {column} of table {table} depends on sequence {}; {advice}", found.name);
+            return Err(Error::invalid(text).refined(Refinement::HasDependents));
+        }
+        let drop_default = |_: &Table, change: &mut GenerationChange| {
+            change.generation.identities.remove(column);
+            change.base.constraints.defaults.remove(column);
+            Ok(())
+        };
+        self.edit_definition(table, &drop_default, caller).await
+    }
+
+    pub(super) async fn edit_definition(&self, name: &TableName, edit: Edit<'_>, caller: &Caller) -> Result<()> {
+        let state = self.state().await?;
         let table = existing(&state, name)?;
         let mut change = editable(&state, &table)?;
         edit(&table, &mut change)?;
-        self.engine.define(command_of(&state, &table, change)?, self.caller).boxed().await.map(drop)
+        self.define(command_of(&state, &table, change)?, caller).boxed().await.map(drop)
     }
 }
 
