@@ -9,7 +9,7 @@ use ancho_common::{
 use ancho_control::state::{CONSTRAINTS, ClusterState, Schema, Table, drafts::Source};
 use arrow::{
     array::RecordBatch,
-    datatypes::{Field, Schema as Columns},
+    datatypes::{Field, Schema as Columns, SchemaRef},
 };
 use datafusion::{
     common::ScalarValue,
@@ -20,7 +20,7 @@ use datafusion::{
 };
 use futures::StreamExt;
 
-use super::{fitting::Fitting, generated::input_schema, in_columns};
+use super::{expressions::nullable, fitting::Fitting, generated::input_schema, in_columns};
 use crate::statements::constraints::text;
 
 /// The stored name of each column.
@@ -35,6 +35,20 @@ pub(crate) struct Translation<'a> {
     /// For each stored column, its position in the altered table. The commit drops the others.
     positions: Vec<Option<usize>>,
     names: Names,
+}
+
+/// The way back from the stored columns to those of the altered table.
+#[derive(Debug)]
+pub(crate) struct NewColumns {
+    schema: SchemaRef,
+    /// The stored position of each.
+    sources: Vec<usize>,
+}
+
+impl NewColumns {
+    pub(crate) fn of(&self, stored: &RecordBatch) -> Result<RecordBatch> {
+        Ok(RecordBatch::try_new(Arc::clone(&self.schema), stored.project(&self.sources)?.columns().to_vec())?)
+    }
 }
 
 impl<'a> Translation<'a> {
@@ -69,6 +83,12 @@ impl<'a> Translation<'a> {
         let renamed = |field: &Arc<Field>| Field::clone(field).with_name(stored_name(&self.names, field.name()));
         let fields: Vec<Field> = self.altered.schema.0.fields().iter().map(renamed).collect();
         Table { schema: Schema(Arc::new(Columns::new(fields))), ..self.stored.clone() }
+    }
+
+    pub(crate) fn reversed(&self) -> NewColumns {
+        let fields = self.altered.schema.0.fields();
+        let source = |position: usize| self.positions.iter().position(|found| *found == Some(position));
+        NewColumns { schema: nullable(fields), sources: (0..fields.len()).filter_map(source).collect() }
     }
 
     /// The input of a write in the stored columns.

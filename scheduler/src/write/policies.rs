@@ -24,7 +24,7 @@ use futures::{FutureExt, future::BoxFuture};
 
 use super::{
     WriteKind, Writer,
-    drafts::Translation,
+    drafts::{NewColumns, Translation},
     expressions::{INPUT, plan_reading, table_of},
 };
 use crate::context::StatementContext;
@@ -36,6 +36,8 @@ pub(crate) struct RowPolicy {
     engine: StatementContext,
     /// What the subqueries of the policies read.
     state: Arc<ClusterState>,
+    /// Policies name the new columns of a table that the transaction has altered.
+    altered: Option<NewColumns>,
 }
 
 impl StatementContext {
@@ -53,16 +55,14 @@ impl StatementContext {
             state.check_whole_table(&self.access(&state)?, &table.name, "INSERT OVERWRITE")?;
         }
         // A write by key could replace a row of the source that the policies hide.
-        let is_refused = table.writes().reach_source()
-            || (rules.checks_rows() && Translation::of(&state, table, kind.form())?.is_some());
-        if is_refused {
+        if table.writes().reach_source() {
             return Err(Error::unsupported(format!(
-                "a write under row policies is not supported for table {}, which writes to its source or was altered in \
-                 this transaction",
+                "a write under row policies is not supported for table {}, which writes to its source",
                 table.name
             )));
         }
-        Ok(Some(Arc::new(RowPolicy { rules, engine: self.clone(), state })))
+        let altered = Translation::of(&state, table, kind.form())?.map(|translation| translation.reversed());
+        Ok(Some(Arc::new(RowPolicy { rules, engine: self.clone(), state, altered })))
     }
 
     /// The same for rows that a client sends.
@@ -91,6 +91,8 @@ impl RowPolicy {
         added: &'a RecordBatch,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
+            let renamed = self.altered.as_ref().map(|columns| columns.of(added)).transpose()?;
+            let added = renamed.as_ref().unwrap_or(added);
             if form == WriteForm::Rows {
                 return self.verify_for(PolicyCommand::Insert, added.clone()).await;
             }
