@@ -52,9 +52,12 @@ CREATE MATERIALIZED VIEW m AS SELECT k, a FROM t; CREATE INDEX ON m (a DESC) WHE
 REFRESH MATERIALIZED VIEW m
 SELECT indexdef FROM pg_indexes WHERE tablename = 'm'
 SELECT table_name FROM information_schema.tables WHERE table_schema = 'public' UNION SELECT table_name FROM information_schema.columns WHERE table_schema = 'public'
-SELECT DISTINCT ev_class::regclass::text, refobjid::regclass::text FROM pg_rewrite r JOIN pg_depend ON objid = r.oid AND deptype = 'n' WHERE ev_class = 'm'::regclass
+SELECT DISTINCT ev_class::regclass::text, refobjid::regclass::text FROM pg_rewrite r JOIN pg_depend ON objid = r.oid AND deptype = 'n' WHERE ev_class = 'm'::regclass AND refobjid <> ev_class
 SELECT c.tableoid, i.tableoid, typname[0] FROM pg_type c LEFT JOIN pg_index i ON false WHERE typname = '_int4'
 SELECT * FROM pg_options_to_table(ARRAY['a=1', 'b=x=y'])
 SELECT grantee = 0, privilege_type, is_grantable FROM pg_namespace, aclexplode(acldefault('f', nspowner)) WHERE nspname = 'public' ORDER BY 1
 CREATE TABLE d (a INT DEFAULT '1', b BOOLEAN DEFAULT FALSE, c TEXT DEFAULT 'x', d VARCHAR(5) DEFAULT 'it''s', e JSONB DEFAULT '{}'::jsonb, f INT DEFAULT -1, g TIMESTAMPTZ DEFAULT now(), h CHAR(2) DEFAULT 'de', i BIGINT DEFAULT 0, j NUMERIC(5, 2) DEFAULT 1.5, k TIMESTAMP DEFAULT current_timestamp, l BOOLEAN DEFAULT '1', m BIGINT DEFAULT '2', n INT[] DEFAULT '{}')
 SELECT column_name, column_default FROM information_schema.columns WHERE table_name = 'd' ORDER BY 1
+SELECT k, ARRAY(WITH RECURSIVE r AS (SELECT o.k AS n, o.a UNION ALL SELECT t.k, r.a FROM t JOIN r ON t.k = r.n + 1) SELECT n FROM r ORDER BY n) FROM t o ORDER BY 1
+SELECT k, (WITH RECURSIVE r (n) AS (SELECT 0 UNION SELECT n + 1 FROM r WHERE n < coalesce(o.a, 3)) SELECT sum(n) FROM r) FROM t o ORDER BY 1
+SELECT 'pg_signal_backend' = ANY (ARRAY(WITH RECURSIVE c AS (SELECT pg_roles.oid, pg_roles.rolname FROM pg_roles WHERE pg_roles.oid = roles.oid UNION ALL SELECT m.roleid, r.rolname FROM c JOIN pg_auth_members m ON m.member = c.oid JOIN pg_roles r ON r.oid = m.roleid) SELECT rolname FROM c)) FROM pg_roles roles WHERE rolname = current_user

@@ -40,21 +40,25 @@ pub(super) fn unwrapped(mut sql: &str) -> &str {
     sql
 }
 
-/// The text of a default for a column of this type. Anything but a constant or a clock stays as it was written.
-pub(super) fn of_default(sql: &str, column: PgType) -> String {
+/// The text of a default for a column of this type, or of the enum type with this name. Anything but a constant or a clock
+/// stays as it was written.
+pub(super) fn of_default(sql: &str, column: PgType, enum_name: Option<String>) -> String {
     let upper = sql.to_ascii_uppercase();
     match upper.as_str() {
         "TRUE" | "FALSE" | "NOW()" => sql.to_ascii_lowercase(),
         clock if CLOCKS.contains(&clock) => upper.clone(),
         _ if sql.starts_with('-') && sql.parse::<i32>().is_ok() => format!("'{sql}'::integer"),
-        _ => of_string(sql, column).unwrap_or_else(|| sql.to_owned()),
+        _ => of_string(sql, column, enum_name).unwrap_or_else(|| sql.to_owned()),
     }
 }
 
 /// `None` unless it is a string, with or without a cast to a built-in type.
-fn of_string(sql: &str, column: PgType) -> Option<String> {
+fn of_string(sql: &str, column: PgType, enum_name: Option<String>) -> Option<String> {
     let literal = significant(sql).next().filter(|first| first.start == 0)?.text;
     let value = literal.strip_prefix('\'')?.strip_suffix('\'')?;
+    if let Some(name) = enum_name {
+        return (sql == literal).then(|| format!("{literal}::{name}"));
+    }
     let pg_type = match &sql[literal.len()..] {
         "" => column,
         rest => PgType::from_name(&rest.strip_prefix("::")?.to_ascii_lowercase())?,

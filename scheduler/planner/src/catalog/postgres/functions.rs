@@ -202,7 +202,9 @@ fn index_definition(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
     let index = relation(catalog, &arguments[0])?.filter(|index| matches!(index.kind, Kind::Index { .. }));
     let text = index.and_then(|index| match arguments.get(1).and_then(Value::int) {
         None | Some(0) => catalog.index_definition(index, arguments.get(2).is_some_and(Value::is_true)),
-        Some(position) => Some(indexes::element(index, position).unwrap_or_default()),
+        Some(position) => {
+            Some(indexes::element(index, position, arguments.get(2).is_some_and(Value::is_true)).unwrap_or_default())
+        }
     });
     Ok(text.into())
 }

@@ -41,10 +41,11 @@ impl Catalog {
 }
 
 /// The column or expression at a position of an index, which counts from 1.
-pub(super) fn element(index: &Relation, position: i64) -> Option<String> {
+pub(super) fn element(index: &Relation, position: i64, is_pretty: bool) -> Option<String> {
     let Kind::Index { form, .. } = &index.kind else { return None };
     let key = form.keys.get(usize::try_from(position).ok()?.checked_sub(1)?);
-    key.map(|key| key.value.sql(quote_ident)).or_else(|| Some(quote_ident(&index.column_at(position)?.name)))
+    let wrapped = |sql: String| if sql.starts_with('(') && !is_pretty { format!("({sql})") } else { sql };
+    key.map(|key| wrapped(key.value.sql(quote_ident))).or_else(|| Some(quote_ident(&index.column_at(position)?.name)))
 }
 
 /// The OID and name of a key's operator class, and whether that is the default for its type.

@@ -124,7 +124,8 @@ impl Catalog {
             self.add_constraint(Constraint { name, table: oid, columns, index, is_validated, is_enforced: true, rule });
         }
         for column in &mut new.columns {
-            column.default = column.default.take().map(|sql| of_default(&plain(&sql), column.pg_type));
+            let own_type = self.enum_name(self.type_of(column));
+            column.default = column.default.take().map(|sql| of_default(&plain(&sql), column.pg_type, own_type));
             column.generated = column.generated.as_deref().map(plain);
         }
         self.add(new);

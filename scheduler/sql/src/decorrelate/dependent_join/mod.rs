@@ -5,6 +5,7 @@
 //! back to the outer query. Outer subqueries go first, so that an inner one only ever refers to its direct parent.
 mod domain;
 mod operators;
+mod recursion;
 mod references;
 
 use std::{collections::HashMap, sync::Arc};

@@ -141,9 +141,7 @@ pub(super) fn per_outer_row(node: &LogicalPlan, domain: &Domain, names: &mut Nam
             let branches = values.values.iter().map(&mut row).collect::<Result<_>>()?;
             unite(node, branches, names)
         }
-        LogicalPlan::RecursiveQuery(_) => {
-            not_impl_err!("a recursive CTE that refers to the outer query; compute it outside, and join")
-        }
+        LogicalPlan::RecursiveQuery(query) => super::recursion::of_recursion(query, domain, names),
         other => not_impl_err!("{} in a correlated subquery", other.display()),
     }
 }
