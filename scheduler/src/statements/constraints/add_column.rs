@@ -175,6 +175,7 @@ impl StatementContext {
         // The privilege to alter the table covers the scan of its rows.
         self.permit.lock().target = Some(table.name.clone());
         // The client did not write this statement.
-        self.change(&dml::backfill(table, column)?, None, caller).await.map_err(|error| error.at_position(None))
+        let filled = self.bypassing_policies().change(&dml::backfill(table, column)?, None, caller).await;
+        filled.map_err(|error| error.at_position(None))
     }
 }
