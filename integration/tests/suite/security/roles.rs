@@ -27,13 +27,13 @@ async fn start() -> Result<Server> {
 pub(super) async fn compare(script: &str) -> Result<()> {
     let _turn = turns::shared().await?;
     let (server, postgres) = tokio::try_join!(start(), Postgres::start())?;
-    postgres.execute("CREATE ROLE admin LOGIN SUPERUSER").await?;
+    postgres.execute("CREATE ROLE admin LOGIN SUPERUSER PASSWORD 'a long password'").await?;
     let (mut connections, mut differences) = (BTreeMap::new(), Vec::new());
     for line in script.lines() {
         let (user, sql) = line.split_once("> ").filter(|(user, _)| !user.contains(' ')).unwrap_or(("admin", line));
         if !connections.contains_key(user) {
             let ours = server.postgres_url(user, if user == "admin" { ADMIN_PASSWORD } else { PASSWORD });
-            let theirs = format!("postgresql://{user}@127.0.0.1:{}/postgres", postgres.port());
+            let theirs = format!("postgresql://{user}:{PASSWORD}@127.0.0.1:{}/postgres", postgres.port());
             connections.insert(user, (connect(&ours).await?, connect(&theirs).await?));
         }
         let (ours, theirs) = &connections[user];

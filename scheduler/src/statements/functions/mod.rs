@@ -33,8 +33,8 @@ use self::places::Places;
 use super::{positions::MAX_PARTS, statement::Statement};
 use crate::{context::StatementContext, write::asked_by};
 
-/// A search path on which nothing is found.
-const NO_SCHEMA: &str = "";
+/// A search path on which nothing is found. An empty one would search `public`.
+const NO_SCHEMA: &str = "\0";
 
 #[derive(Debug, Clone)]
 pub enum FunctionStatement {
