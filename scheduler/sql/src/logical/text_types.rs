@@ -15,7 +15,7 @@ use arrow::datatypes::{Field, Schema};
 use datafusion::{
     common::{Column, DFSchema},
     error::Result,
-    logical_expr::{Distinct, Expr, LogicalPlan, LogicalPlanBuilder, col, expr::ScalarFunction, lit},
+    logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, col, expr::ScalarFunction, lit},
 };
 
 /// Aggregate and window functions that return a value of their first argument.
@@ -177,6 +177,8 @@ impl<T: Traced> Scope<T> {
         match expr {
             Expr::Column(column) => self.of_column(column),
             Expr::OuterReferenceColumn(field, _) => T::of_field(field),
+            // A column that a transaction has added is a constant, whose alias has its marks.
+            Expr::Alias(alias) if alias.metadata.is_some() => T::of_field(&expr.to_field(&self.schema).ok()?.1),
             Expr::Alias(alias) => self.type_of(&alias.expr),
             Expr::HigherOrderFunction(call) => self.type_of(attempt::value_of(call)?),
             Expr::ScalarSubquery(subquery) => *traced_columns::<T>(&subquery.subquery).first()?,

@@ -4,7 +4,7 @@ use ancho_core::{
     text_types::{MarkedType, TextType},
 };
 use ancho_semantics::functions::json;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 
 use super::{Scope, Traced};
 
@@ -30,6 +30,10 @@ impl Element for Declared {
 fn is_list<T: Element>(expr: &Expr, node: &LogicalPlan, of: T, if_collected: bool) -> bool {
     let are_json = |values: &[Expr]| if_collected && Scope::<T>::of(node).common(values.iter().collect()) == Some(of);
     match expr {
+        Expr::Alias(alias) if alias.metadata.is_some() => {
+            let field = expr.to_field(&Scope::<T>::of(node).schema).ok();
+            field.and_then(|(_, field)| MarkedType::of(&field)).is_some_and(|list| of.is_in(list))
+        }
         Expr::Alias(alias) => is_list(&alias.expr, node, of, if_collected),
         Expr::ScalarSubquery(subquery) => is_column(&subquery.subquery, 0, of, if_collected),
         Expr::AggregateFunction(call) => call.func.name() == "array_agg" && are_json(&call.params.args),
