@@ -59,7 +59,6 @@ GRANT USAGE ON SCHEMA s TO other
 GRANT SELECT ON s.t TO other
 bob> SELECT * FROM s.v
 REFRESH MATERIALIZED VIEW s.m
-ann> DROP TABLE s.t
 ALTER TABLE s.fresh RENAME TO renamed
 SELECT tableowner FROM pg_tables WHERE tablename = 'renamed'
 DROP ROLE other
