@@ -6,12 +6,12 @@ use ancho_common::{
     error::{Condition, Error, Refinement, Result},
     identity::Role,
     release::ClusterVersion,
-    sql_text::{Text, Verb},
+    sql_text::{Text, Verb, significant},
 };
 use ancho_control::{
     raft::submit::propose,
     state::{
-        ClusterState, Command, EVERYONE, GrantChange, Owned, Privilege, Securable, Update, UserChange,
+        ClusterState, Command, EVERYONE, GrantChange, Owned, Privilege, Securable, TableName, Update, UserChange,
         column_grants::ColumnGrantChange, definitions::Step, roles::AccessChange,
     },
 };
@@ -34,6 +34,7 @@ use crate::{
     permit::{Need, built_in_role},
 };
 
+const OF_SEQUENCES: [Privilege; 3] = [Privilege::Select, Privilege::Update, Privilege::Usage];
 const OF_COLUMNS: [Privilege; 3] = [Privilege::Select, Privilege::Insert, Privilege::Update];
 
 /// A `GRANT` or `REVOKE`.
@@ -65,22 +66,21 @@ enum Objects {
     Schemas(Vec<String>),
     /// `ALL TABLES IN SCHEMA`: those that are there now.
     TablesIn(Vec<String>),
+    Sequences(Vec<ObjectName>),
+    SequencesIn(Vec<String>),
 }
 
 impl GrantStatement {
     pub(super) fn of(text: &Text, session: &Names<'_>) -> Result<Self> {
-        let mut statement = parsed(text, |parser| Self::read(parser, text.verb() == Verb::Revoke))?;
-        if let Granted::Privileges(_, _, Objects::Tables(tables)) = &mut statement.what {
+        let read = parsed(text, |parser| Self::read(parser, text.verb() == Verb::Revoke));
+        let mut statement = read.map_err(|error| unsupported(text).unwrap_or(error))?;
+        if let Granted::Privileges(_, _, Objects::Tables(tables) | Objects::Sequences(tables)) = &mut statement.what {
             tables.iter_mut().try_for_each(|name| session.existing(name))?;
         }
         Ok(statement)
     }
 
     fn read(parser: &mut Parser<'_>, revoke: bool) -> Result<Self, ParserError> {
-        const NO_GRANT_OPTION: &str = "GRANT OPTION is not supported; admins and owners grant privileges";
-        if revoke && takes(parser, "GRANT OPTION FOR") {
-            return Err(wrong(NO_GRANT_OPTION));
-        }
         let only_option = revoke && takes(parser, "ADMIN OPTION FOR");
         let mut what = granted(parser)?;
         parser.expect_keyword(if revoke { Keyword::FROM } else { Keyword::TO })?;
@@ -92,9 +92,6 @@ impl GrantStatement {
                 }
                 _ => return Err(wrong("ADMIN OPTION is not supported for privileges, or for read, write and admin")),
             }
-        }
-        if parser.peek_keyword(Keyword::WITH) {
-            return Err(wrong(NO_GRANT_OPTION));
         }
         // Nothing depends on a grant, so both mean the same.
         let _ = revoke && parser.parse_one_of_keywords(&[Keyword::CASCADE, Keyword::RESTRICT]).is_some();
@@ -118,8 +115,12 @@ impl GrantStatement {
                     |name: &String| built_in_role(name).map_or_else(|| Need::RoleAdmin(name.clone()), |_| admin());
                 names.iter().map(need).collect()
             }
-            Granted::Privileges(_, _, Objects::Tables(names)) => {
-                let need = |name: &ObjectName| object_name(name).map(|name| Need::Grantor(Owned::Table(name)));
+            Granted::Privileges(_, _, Objects::Tables(names) | Objects::Sequences(names)) => {
+                let owned = |name: TableName| match state.sequence_named(&name).filter(|_| !state.has_relation(&name)) {
+                    Some(found) => found.column.map_or(Owned::Sequence(name), |its| Owned::Table(its.table_name)),
+                    None => Owned::Table(name),
+                };
+                let need = |name: &ObjectName| object_name(name).map(|name| Need::Grantor(owned(name)));
                 names.iter().map(need).collect::<Result<_>>()?
             }
             // The other privileges on a schema would open the tables of other owners.
@@ -270,7 +271,7 @@ impl GrantStatement {
         let mut possible = BTreeSet::from(Privilege::OF_TABLES);
         let mut objects = BTreeSet::new();
         match on {
-            Objects::Tables(names) => {
+            Objects::Tables(names) | Objects::Sequences(names) => {
                 for name in names {
                     let name = object_name(name)?;
                     if name.is_temporary() {
@@ -283,13 +284,19 @@ impl GrantStatement {
                 possible.extend(Privilege::OF_SCHEMAS);
                 objects.extend(schemas.iter().cloned().map(Securable::Schema));
             }
+            Objects::SequencesIn(schemas) => {
+                if let Some(schema) = schemas.iter().find(|schema| !state.has_schema(schema)) {
+                    return Err(no_schema(schema));
+                }
+                let names = state.sequences().into_iter().map(|sequence| sequence.name);
+                objects.extend(names.filter(|name| schemas.contains(&name.schema)).map(Securable::Table));
+            }
             Objects::TablesIn(schemas) => {
                 let exists = |schema: &str| {
                     state.has_schema(schema) || (self.revoke && state.can_revoke_on(&Securable::Schema(schema.into())))
                 };
                 if let Some(schema) = schemas.iter().find(|schema| !exists(schema.as_str())) {
-                    return Err(Error::not_found(format!("schema {schema} does not exist"))
-                        .in_postgresql(Refinement::UnknownSchema));
+                    return Err(no_schema(schema));
                 }
                 let names = state.listed().map(|table| &table.name).chain(state.views().map(|view| &view.name));
                 objects.extend(names.filter(|name| schemas.contains(&name.schema)).cloned().map(Securable::Table));
@@ -304,6 +311,14 @@ impl GrantStatement {
                 }
             }
         }
+        if are_sequences(state, on, &objects)? {
+            state.require(ClusterVersion::V4, "a privilege on a sequence")?;
+            possible = OF_SEQUENCES.into();
+            if named.is_some_and(|named| !named.is_subset(&possible)) {
+                let text = "the privileges on a sequence are USAGE, SELECT and UPDATE";
+                return Err(Error::invalid(text).refined(Refinement::BadGrant));
+            }
+        }
         if let Some(privilege) = named.and_then(|named| named.difference(&possible).next()) {
             return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name()))
                 .in_postgresql(Refinement::BadGrant));
@@ -314,6 +329,50 @@ impl GrantStatement {
         let privileges = named.cloned().unwrap_or(possible);
         Ok(GrantChange { revoke: self.revoke, privileges, objects, users })
     }
+}
+
+fn no_schema(name: &str) -> Error {
+    Error::not_found(format!("schema {name} does not exist")).in_postgresql(Refinement::UnknownSchema)
+}
+
+/// Whether the objects are sequences, which `ON TABLE` may name too.
+fn are_sequences(state: &ClusterState, on: &Objects, objects: &BTreeSet<Securable>) -> Result<bool> {
+    let names = objects.iter().filter_map(|object| if let Securable::Table(name) = object { Some(name) } else { None });
+    let is_sequence = |name: &TableName| !state.has_relation(name) && state.sequence_named(name).is_some();
+    let wanted = match on {
+        Objects::Schemas(_) | Objects::TablesIn(_) => return Ok(false),
+        Objects::SequencesIn(_) => return Ok(true),
+        Objects::Sequences(_) => true,
+        Objects::Tables(_) => names.clone().any(is_sequence),
+    };
+    match names.filter(|_| wanted).find(|name| state.has_relation(name)) {
+        Some(name) => Err(Error::invalid(format!("{name} is not a sequence; tables need a statement of their own"))
+            .refined(Refinement::WrongObjectType)),
+        None => Ok(wanted),
+    }
+}
+
+/// The refusal of a form that PostgreSQL has, for a statement that could not be read.
+fn unsupported(text: &Text) -> Option<Error> {
+    const OPEN: [&str; 8] =
+        ["FUNCTION", "FUNCTIONS", "ROUTINE", "ROUTINES", "PROCEDURE", "DATABASE", "TYPE", "LANGUAGE"];
+    let tokens: Vec<_> = significant(text).collect();
+    let why = tokens.windows(2).find_map(|pair| {
+        if pair[0].is("GRANT") && pair[1].is("OPTION") {
+            Some("GRANT OPTION is not supported; admins and owners grant privileges")
+        } else if (pair[0].is("ON") || pair[0].is("ALL")) && OPEN.iter().any(|word| pair[1].is(word)) {
+            Some("privileges on functions, types and the database are not supported; every user may use them")
+        } else {
+            (pair[1].is("REFERENCES") || pair[1].is("TRIGGER"))
+                .then_some("the privileges REFERENCES and TRIGGER are not supported; nothing needs them")
+        }
+    })?;
+    Some(Error::invalid(why).in_postgresql(Refinement::NotSupported))
+}
+
+/// Whether a statement that begins with `ALTER` is `ALTER DEFAULT PRIVILEGES`.
+pub(super) fn alters_defaults(text: &Text) -> bool {
+    significant(text).nth(1).is_some_and(|token| token.is("DEFAULT"))
 }
 
 /// `SHOW GRANTS [FOR user]` as a query of `system.grants`.
@@ -407,6 +466,15 @@ fn objects(parser: &mut Parser<'_>) -> Result<Objects, ParserError> {
     parser.expect_keyword(Keyword::ON)?;
     if parser.parse_keywords(&[Keyword::ALL, Keyword::TABLES, Keyword::IN, Keyword::SCHEMA]) {
         return Ok(Objects::TablesIn(names(parser)?));
+    }
+    if takes(parser, "ALL SEQUENCES IN SCHEMA") {
+        return Ok(Objects::SequencesIn(names(parser)?));
+    }
+    // A table may be called `sequence`.
+    let is_named = matches!(&parser.peek_nth_token_ref(1).token, Token::Word(word)
+        if !matches!(word.keyword, Keyword::TO | Keyword::FROM));
+    if is_named && takes(parser, "SEQUENCE") {
+        return Ok(Objects::Sequences(parser.parse_comma_separated(|parser| parser.parse_object_name(false))?));
     }
     if parser.parse_keyword(Keyword::SCHEMA) {
         return Ok(Objects::Schemas(names(parser)?));

@@ -20,7 +20,11 @@ use super::{
 /// The roles and the grants of a user.
 #[derive(Debug, Clone)]
 pub struct Access {
-    key: AccessKey,
+    user: String,
+    role: Option<Role>,
+    /// Whose privileges it has, its own name included.
+    inherited: BTreeSet<String>,
+    bypasses_policies: bool,
     /// The cluster state has the user.
     is_stored: bool,
     /// The roles that a JWT names.
@@ -29,16 +33,6 @@ pub struct Access {
     grants: Vec<Arc<UserGrants>>,
     columns: Arc<ColumnGrants>,
     owners: Arc<Owners>,
-}
-
-/// Who asks. At one [`AccessVersion`], clients with equal keys may do the same.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub struct AccessKey {
-    user: String,
-    role: Option<Role>,
-    /// Whose privileges it has, its own name included.
-    inherited: BTreeSet<String>,
-    bypasses_policies: bool,
 }
 
 /// Equal for two states only if they have the same users, roles, grants, owners and policies.
@@ -71,21 +65,16 @@ impl std::fmt::Debug for AccessVersion {
 
 #[doc(hidden)]
 impl Access {
-    #[must_use]
-    pub fn key(&self) -> AccessKey {
-        self.key.clone()
-    }
-
     /// Whether the user is this role or has its privileges. Everyone has those of `PUBLIC`.
     #[must_use]
     pub fn inherits(&self, role: &str) -> bool {
-        role == EVERYONE || self.key.inherited.contains(role)
+        role == EVERYONE || self.inherited.contains(role)
     }
 
     /// Admins and roles with `BYPASSRLS` do, even where row security is forced.
     #[must_use]
     pub fn bypasses_policies(&self) -> bool {
-        self.key.bypasses_policies || self.has_role(Role::Admin)
+        self.bypasses_policies || self.has_role(Role::Admin)
     }
 
     /// Whether the user is an admin, or owns a table or view. Its creator does while having the role write.
@@ -105,7 +94,7 @@ impl Access {
     }
 
     fn is_recorded_owner(&self, object: &Owned) -> bool {
-        self.owners.of(object).is_some_and(|owner| self.key.inherited.contains(owner))
+        self.owners.of(object).is_some_and(|owner| self.inherited.contains(owner))
     }
 
     /// As [`owns`](Self::owns), also for schemas, sequences and types. A function names its owner itself.
@@ -187,7 +176,10 @@ impl Access {
     #[must_use]
     pub fn unrestricted() -> Self {
         Self {
-            key: AccessKey { role: Some(Role::Admin), ..AccessKey::default() },
+            user: String::new(),
+            role: Some(Role::Admin),
+            inherited: BTreeSet::new(),
+            bypasses_policies: false,
             is_stored: false,
             claimed: Vec::new(),
             grants: Vec::new(),
@@ -199,7 +191,7 @@ impl Access {
     /// The user's name; after `SET ROLE`, that of the role.
     #[must_use]
     pub fn user(&self) -> &str {
-        &self.key.user
+        &self.user
     }
 
     /// The user's name, if the cluster state has the user.
@@ -210,7 +202,7 @@ impl Access {
     /// Whether the user has this role or a higher one.
     #[must_use]
     pub fn has_role(&self, role: Role) -> bool {
-        self.key.role >= Some(role)
+        self.role >= Some(role)
     }
 
     /// Whether the user has a privilege on all of a table or view. A session reaches only its own temporary tables.
@@ -348,7 +340,10 @@ impl ClusterState {
         let grants = grantees.filter_map(|grantee| self.grants.of(grantee).cloned()).collect();
         let bypasses_policies = is_known && self.role_attributes(name).bypasses_policies;
         Access {
-            key: AccessKey { user: name.to_owned(), role, inherited, bypasses_policies },
+            user: name.to_owned(),
+            role,
+            inherited,
+            bypasses_policies,
             is_stored: self.user(name).is_some(),
             claimed,
             grants,
@@ -371,7 +366,7 @@ impl ClusterState {
     #[doc(hidden)]
     #[must_use]
     pub fn memberships_of(&self, access: &Access) -> BTreeSet<String> {
-        self.roles_above(access.key.inherited.iter().map(String::as_str).collect(), false)
+        self.roles_above(access.inherited.iter().map(String::as_str).collect(), false)
     }
 
     /// Whether a user may become a role with `SET ROLE`.
@@ -469,7 +464,7 @@ impl ClusterState {
         // Its creator had the role write, and it outlasts that.
         let mut access = self.access_of(creator);
         let least = if creator == NOBODY { Role::Read } else { Role::Write };
-        access.key.role = access.key.role.max(Some(least));
+        access.role = access.role.max(Some(least));
         Some(access)
     }
 

@@ -102,7 +102,7 @@ pub(crate) mod tests;
 
 pub use access::Access;
 #[doc(hidden)]
-pub use access::{AccessKey, AccessVersion};
+pub use access::AccessVersion;
 #[doc(hidden)]
 pub use added::{AddedCommand, AddedOutcome};
 pub use alter::{Alteration, fixed_difference};

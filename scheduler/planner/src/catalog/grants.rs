@@ -16,11 +16,16 @@ pub(super) fn columns(state: &ClusterState) -> Columns {
     let roles = state
         .users()
         .filter_map(|(name, user)| Some([Some(name.as_str()), Some("role"), None, None, Some(role_name(user.role?))]));
+    let sequences: BTreeSet<_> = state.sequences().into_iter().map(|sequence| sequence.name).collect();
     let privileges = state.grants().map(|(user, object, privilege)| {
         let (kind, schema, table) = match object {
             Securable::Schema(schema) => ("schema", schema.as_str(), None),
             Securable::Table(name) => {
-                let kind = if state.view(name).is_some() { "view" } else { "table" };
+                let kind = match state.view(name) {
+                    Some(_) => "view",
+                    None if sequences.contains(name) => "sequence",
+                    None => "table",
+                };
                 (kind, name.schema.as_str(), Some(name.table.as_str()))
             }
         };

@@ -24,6 +24,19 @@ bob> ALTER VIEW s.v OWNER TO bob
 SELECT relacl FROM pg_class WHERE oid = 's.v'::regclass
 SELECT nspacl FROM pg_namespace WHERE nspname = 's'
 SELECT grantor, grantee, privilege_type, is_grantable FROM information_schema.table_privileges WHERE table_name = 'v' ORDER BY 2, 3
+bob> SELECT nextval('s.q')
+bob> GRANT USAGE ON SEQUENCE s.q TO bob
+ann> GRANT INSERT ON SEQUENCE s.q TO bob
+ann> GRANT USAGE ON SEQUENCE s.t TO bob
+ann> GRANT USAGE ON SEQUENCE s.q TO bob
+bob> SELECT nextval('s.q')
+bob> SELECT setval('s.q', 7)
+GRANT ALL ON ALL SEQUENCES IN SCHEMA s TO bob
+bob> SELECT setval('s.q', 7)
+SELECT relacl FROM pg_class WHERE oid = 's.q'::regclass
+SELECT grantee, privilege_type FROM information_schema.usage_privileges WHERE object_name = 'q' ORDER BY 1
+REVOKE ALL ON s.q FROM bob
+bob> SELECT nextval('s.q')
 ann> ALTER TABLE s.t OWNER TO bob
 ann> ALTER TABLE s.t OWNER TO missing
 ann> ALTER TABLE s.t OWNER TO team
