@@ -21,6 +21,8 @@ use datafusion::{
     },
 };
 
+use crate::catalog::effects::has_physical_call;
+
 /// The index of an outermost lambda's parameter: beyond the columns of any input.
 const FIRST_PARAMETER: usize = 1 << 24;
 
@@ -66,6 +68,12 @@ impl PhysicalOptimizerRule for PushProjections {
 
 /// One step down. Sets `is_held_back` if the engine would have moved a computation below a filter.
 fn push(node: Arc<dyn ExecutionPlan>, is_held_back: &mut bool) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
+    // Below a sort with a limit, a call would have its side effects for rows that are left out.
+    let calls = |projection: &ProjectionExec| projection.expr().iter().any(|item| has_physical_call(&item.expr));
+    if node.downcast_ref::<ProjectionExec>().is_some_and(calls) {
+        *is_held_back = true;
+        return Ok(Transformed::no(node));
+    }
     let pushed = remove_unnecessary_projections(Arc::clone(&node))?;
     if let Some(projection) = node.downcast_ref::<ProjectionExec>()
         && let Some(filter) = projection.input().downcast_ref::<FilterExec>()

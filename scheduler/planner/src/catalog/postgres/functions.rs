@@ -158,6 +158,12 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         "pg_my_temp_schema" => scalar(0..=0, Oid, |c, _| {
             Ok(c.scope.temporary.as_ref().and_then(|schema| c.schemas.get(schema).copied()).unwrap_or(0).into())
         }),
+        "hashtext" => {
+            scalar(1..=1, Int4, |_, a| Ok(a[0].text().map(|text| super::hashing::hash(text, 0) as i32).into()))
+        }
+        "hashtextextended" => scalar(2..=2, Int8, |_, a| {
+            Ok(a[0].text().zip(a[1].int()).map(|(text, seed)| super::hashing::hash(text, seed)).into())
+        }),
         "pg_blocking_pids" => array(1..=1, Int4, |c, a| Ok(super::connection::blocking(c, &a[0]))),
         "pg_backend_pid" => scalar(0..=0, Int4, |c, _| Ok(c.connection.as_ref().and_then(|own| own.process_id).into())),
         "version" => scalar(0..=0, Text, |_, _| {

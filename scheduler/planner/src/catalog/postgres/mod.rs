@@ -9,6 +9,7 @@ mod enums;
 mod expression_text;
 mod functions;
 mod granted;
+mod hashing;
 mod indexes;
 mod layouts;
 mod lookups;

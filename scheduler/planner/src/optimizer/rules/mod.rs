@@ -151,7 +151,7 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
 #[doc(hidden)]
 pub fn rewrite(plan: LogicalPlan, session: &SessionState) -> ancho_common::error::Result<LogicalPlan> {
     let plan = ancho_sql::passes::run_enabled_on_plan(plan, &|name| is_enabled(session, name))?;
-    Ok(crate::catalog::effects::keep_calls(plan)?)
+    Ok(crate::catalog::effects::place_calls(plan)?)
 }
 
 /// The enabled rules of the cost-based phase.

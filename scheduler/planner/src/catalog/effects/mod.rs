@@ -1,6 +1,8 @@
 //! Functions with side effects, such as `pg_advisory_lock`. They run in the scheduler, once for each row.
 //!
 //! They are volatile, so no call is folded, and a plan that has one is neither cached nor sent to an executor.
+mod placement;
+
 use std::{
     fmt,
     hash::{Hash, Hasher},
@@ -11,25 +13,17 @@ use ancho_common::{
     compute::network,
     error::{Condition, Error, Result},
     limits::watch,
-    tree::{PlanTree, Tree},
 };
-use arrow::{
-    array::{ArrayRef, BooleanArray},
-    datatypes::DataType,
-};
+use arrow::{array::ArrayRef, datatypes::DataType};
 use datafusion::{
-    common::{
-        Column,
-        tree_node::{Transformed, TreeNodeRecursion},
-    },
     error::Result as DfResult,
     execution::{FunctionRegistry, SessionState},
-    logical_expr::{
-        ColumnarValue, Expr, Filter, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-        SubqueryAlias, Volatility,
-    },
+    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
+    physical_expr::{PhysicalExpr, ScalarFunctionExpr},
 };
 use futures::{FutureExt, future::BoxFuture};
+
+pub(crate) use self::placement::place_calls;
 
 /// The name and the types of a function.
 #[derive(Debug)]
@@ -64,40 +58,10 @@ pub(super) fn is_effect(function: &ScalarUDF) -> bool {
     function.inner().is::<EffectFunction>()
 }
 
-/// Keeps the optimizer from removing the calls in a subquery of `FROM` whose results nothing uses, as in
-/// `SELECT 1 FROM pg_advisory_lock(1)`: a filter that passes every row reads them.
-pub(crate) fn keep_calls(plan: LogicalPlan) -> DfResult<LogicalPlan> {
-    let is_call = |expr: &Expr| Ok(matches!(expr, Expr::ScalarFunction(call) if is_effect(&call.func)));
-    let results = |input: &LogicalPlan| {
-        let LogicalPlan::Projection(projection) = input else { return Vec::new() };
-        let columns = projection.expr.iter().zip(projection.schema.iter());
-        let called = columns.filter(|(expr, _)| expr.exists(is_call).unwrap_or(false));
-        called.map(|(_, field)| Expr::Column(Column::from(field))).collect()
-    };
-    let mut is_needed = false;
-    plan.apply_plans(|node| {
-        is_needed |= matches!(node, LogicalPlan::SubqueryAlias(alias) if !results(&alias.input).is_empty());
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    if !is_needed {
-        return Ok(plan);
-    }
-    let kept = plan.transform_plans_up(|node| {
-        let LogicalPlan::SubqueryAlias(alias) = &node else { return Ok(Transformed::no(node)) };
-        let mut input = Arc::clone(&alias.input);
-        for result in results(&alias.input) {
-            let pass: Body = Box::new(|_, rows| {
-                let all: ArrayRef = Arc::new(BooleanArray::from(vec![true; rows]));
-                std::future::ready(Ok(all)).boxed()
-            });
-            input = Arc::new(LogicalPlan::Filter(Filter::try_new(function(&KEEP, pass).call(vec![result]), input)?));
-        }
-        Ok(Transformed::yes(LogicalPlan::SubqueryAlias(SubqueryAlias::try_new(input, alias.alias.clone())?)))
-    });
-    Ok(kept?.data)
+pub(crate) fn has_physical_call(expr: &Arc<dyn PhysicalExpr>) -> bool {
+    expr.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| is_effect(call.fun()))
+        || expr.children().into_iter().any(has_physical_call)
 }
-
-static KEEP: Declaration = Declaration { name: "ancho_keep", forms: &[&[DataType::Null]], returns: DataType::Boolean };
 
 struct EffectFunction {
     declaration: &'static Declaration,
