@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, Result},
     plan::{changes::WriteForm, row_ids},
+    tree::Tree,
 };
 use ancho_control::state::{ClusterState, Table, policies::PolicyCommand};
 use ancho_planner::{
@@ -15,17 +16,23 @@ use ancho_planner::{
     options::PlanOptions,
     refusal::PlanResult,
 };
-use ancho_sql::parse::parse_query;
+use ancho_sql::{parse::parse_query, passes::is_barrier};
 use arrow::{
     array::{AsArray, RecordBatch},
     compute::{filter, filter_record_batch, is_null, not},
+};
+use datafusion::{
+    datasource::TableProvider,
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan, Projection, Volatility},
 };
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{
     WriteKind, Writer,
     drafts::{NewColumns, Translation},
-    expressions::{INPUT, plan_reading, table_of},
+    expressions::{Evaluator, INPUT, plan_reading, table_of},
+    generated::input_schema,
 };
 use crate::context::StatementContext;
 
@@ -129,10 +136,62 @@ pub(crate) fn passes<'a>(
 ) -> BoxFuture<'a, PlanResult<()>> {
     Box::pin(async move {
         let all = time_zone::in_session(table_of(rows.clone())?, INPUT, attempt.session())?;
-        let (session, passing) = rules.passing(attempt.session(), command, all);
-        let query = parse_query(&format!("SELECT TRUE AS passes FROM {INPUT}"))?;
-        let plan = plan_reading(&session, query, passing, None).boxed().await?;
+        let plan = passing(attempt.session(), rules, command, all).await?;
         let passed: usize = attempt.collect(plan).await?.iter().map(RecordBatch::num_rows).sum();
         if passed < rows.num_rows() { Err(rules.violation().into()) } else { Ok(()) }
     })
+}
+
+/// A query with one row for each of `rows` that passes.
+async fn passing(
+    session: &SessionState,
+    rules: &WriteRules,
+    command: PolicyCommand,
+    rows: Arc<dyn TableProvider>,
+) -> Result<LogicalPlan> {
+    let (session, passing) = rules.passing(session, command, rows);
+    let query = parse_query(&format!("SELECT TRUE AS passes FROM {INPUT}"))?;
+    plan_reading(&session, query, passing, None).boxed().await
+}
+
+/// The policies for inserted rows as an expression that a template can keep.
+#[derive(Debug)]
+pub(crate) struct InsertCheck(Evaluator);
+
+impl InsertCheck {
+    /// `None` unless they depend on nothing but the values that the statement gives.
+    pub(crate) async fn of(session: &SessionState, rules: &WriteRules, table: &Table) -> Option<Self> {
+        let (schema, generation) = (input_schema(table).ok()?, table.generation().ok()?);
+        // Times are read in the session's zone, and generated values come later.
+        let mut differing = schema.fields().iter().filter(|field| {
+            field.data_type().is_temporal() || field.data_type().is_nested() || generation.has(field.name())
+        });
+        if table.dataset.is_some() || differing.any(|field| rules.reads_column(field.name())) {
+            return None;
+        }
+        let rows = table_of(RecordBatch::new_empty(schema)).ok()?;
+        let plan = passing(session, rules, PolicyCommand::Insert, rows).boxed().await.ok()?;
+        let LogicalPlan::Projection(Projection { input: barrier, .. }) = plan else { return None };
+        let [LogicalPlan::Filter(policy)] = barrier.inputs()[..] else { return None };
+        if !is_barrier(&barrier) || policy.predicate.exists(|part| Ok(varies(part))).ok()? {
+            return None;
+        }
+        let check = Projection::try_new(vec![policy.predicate.clone().alias("passes")], Arc::clone(&policy.input));
+        Evaluator::new(session, check.ok()?).ok().map(Self)
+    }
+
+    /// Whether all rows pass. An error counts as no.
+    pub(crate) fn accepts(&self, rows: &RecordBatch) -> bool {
+        let verdicts = self.0.evaluate(rows).unwrap_or_default();
+        verdicts.first().and_then(|all| all.as_boolean_opt()).is_some_and(|all| all.true_count() == rows.num_rows())
+    }
+}
+
+fn varies(part: &Expr) -> bool {
+    match part {
+        Expr::ScalarFunction(call) => call.func.signature().volatility != Volatility::Immutable,
+        other => {
+            matches!(other, Expr::Exists(_) | Expr::InSubquery(_) | Expr::ScalarSubquery(_) | Expr::SetComparison(_))
+        }
+    }
 }

@@ -88,7 +88,7 @@ impl Groups {
     pub(super) async fn insert(
         self: &Arc<Self>,
         runner: &Runner,
-        (table, has_constraints): (&Table, bool),
+        (table, has_constraints, dialect): (&Table, bool, SqlDialect),
         rows: RecordBatch,
         draws: Option<Arc<Draws>>,
         caller: &Caller,
@@ -99,7 +99,7 @@ impl Groups {
             rows,
             schema_version: table.schema_version,
             has_constraints,
-            dialect: caller.context().settings.dialect(),
+            dialect,
             request: asked_by(caller, count),
             session: draws.as_ref().and_then(|_| caller.context().session.clone()),
             draws,

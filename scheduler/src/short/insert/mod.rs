@@ -7,6 +7,7 @@ mod values;
 use std::sync::Arc;
 
 use ancho_common::{
+    dialect::SqlDialect,
     error::Result,
     release::ClusterVersion,
     sql_text::{Shape, Text},
@@ -39,7 +40,7 @@ use crate::{
         },
         statement::Statement,
     },
-    write::draws::Draws,
+    write::{draws::Draws, policies::InsertCheck},
 };
 
 /// Larger parameters are not converted on a network thread.
@@ -51,6 +52,8 @@ struct Template {
     rows: RowTemplate,
     needs: Vec<Need>,
     has_constraints: bool,
+    /// The policies that restrict the user.
+    check: Option<InsertCheck>,
 }
 
 impl Template {
@@ -142,9 +145,16 @@ impl Inserts {
                 Box::pin(runner.plan(context, &shape.sql, in_session)).await.ok()??
             }
         };
+        if template.check.as_ref().is_some_and(|check| !check.accepts(&rows)) {
+            return None;
+        }
         *draws = table.generates().then(Arc::default);
-        let written =
-            self.groups.insert(runner, (&table, template.has_constraints), rows, draws.clone(), caller).await?;
+        // That dialect refuses a key that exists, so no row replaces a hidden one.
+        let dialect = if template.check.is_some() { SqlDialect::Postgresql } else { context.settings.dialect() };
+        let written = self
+            .groups
+            .insert(runner, (&table, template.has_constraints, dialect), rows, draws.clone(), caller)
+            .await?;
         Some(written.map(|rows| i64::try_from(rows).unwrap_or(i64::MAX)))
     }
 }
@@ -168,10 +178,14 @@ async fn planned(
         || crate::write::labels::has_enums(&write.table.schema.0)
         || !write.table.constraints()?.named.is_empty();
     let replaces = !engine.dialect().is_postgresql() && replaces_unique_values(&write.table)?;
-    // A group commit checks no policy.
-    let is_restricted = WriteRules::of(attempt.session(), &write.table.name)?.is_some();
-    let rows = if replaces || is_restricted { None } else { RowTemplate::of(attempt.session(), &write) };
-    Ok(known(vec![write.table.name.clone()], rows.map(|rows| Template { rows, needs, has_constraints })))
+    let rules = WriteRules::of(attempt.session(), &write.table.name)?;
+    let check = match &rules {
+        Some(rules) => Box::pin(InsertCheck::of(attempt.session(), rules, &write.table)).await,
+        None => None,
+    };
+    let is_unchecked = rules.is_some() && check.is_none();
+    let rows = if replaces || is_unchecked { None } else { RowTemplate::of(attempt.session(), &write) };
+    Ok(known(vec![write.table.name.clone()], rows.map(|rows| Template { rows, needs, has_constraints, check })))
 }
 
 /// Whether a new row can replace one that holds a unique value. A write is checked as a whole, so inserts that fail
