@@ -150,7 +150,7 @@ impl Inserts {
         }
         *draws = table.generates().then(Arc::default);
         // That dialect refuses a key that exists, so no row replaces a hidden one.
-        let dialect = if template.check.is_some() { SqlDialect::Postgresql } else { context.settings.dialect() };
+        let dialect = if template.check.is_some() { SqlDialect::PostgreSql } else { context.settings.dialect() };
         let written = self
             .groups
             .insert(runner, (&table, template.has_constraints, dialect), rows, draws.clone(), caller)
