@@ -128,7 +128,9 @@ pub(crate) fn restart_command(state: &ClusterState, table: &Table) -> Result<Com
 fn generation_after(table: &Table, change: &ColumnChange) -> Result<Generation> {
     let (mut all, name) = (table.generation()?, change.name().to_owned());
     let reader = all.expressions.iter().find(|(_, generated)| generated.columns.contains(&name));
-    if let (ColumnChange::Drop { .. } | ColumnChange::Widen { .. }, Some((reader, _))) = (change, reader) {
+    if let (ColumnChange::Drop { .. } | ColumnChange::Widen { .. }, Some((reader, _))) = (change, reader)
+        && !ancho_control::state::alter::keeps_values(&table.schema.0, change)
+    {
         return Err(Error::invalid(format!(
             "column {name} of table {} is used by the generated column {reader}; drop that or its expression first",
             table.name
