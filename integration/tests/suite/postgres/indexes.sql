@@ -61,3 +61,4 @@ SELECT column_name, column_default FROM information_schema.columns WHERE table_n
 SELECT k, ARRAY(WITH RECURSIVE r AS (SELECT o.k AS n, o.a UNION ALL SELECT t.k, r.a FROM t JOIN r ON t.k = r.n + 1) SELECT n FROM r ORDER BY n) FROM t o ORDER BY 1
 SELECT k, (WITH RECURSIVE r (n) AS (SELECT 0 UNION SELECT n + 1 FROM r WHERE n < coalesce(o.a, 3)) SELECT sum(n) FROM r) FROM t o ORDER BY 1
 SELECT 'pg_signal_backend' = ANY (ARRAY(WITH RECURSIVE c AS (SELECT pg_roles.oid, pg_roles.rolname FROM pg_roles WHERE pg_roles.oid = roles.oid UNION ALL SELECT m.roleid, r.rolname FROM c JOIN pg_auth_members m ON m.member = c.oid JOIN pg_roles r ON r.oid = m.roleid) SELECT rolname FROM c)) FROM pg_roles roles WHERE rolname = current_user
+SELECT oid FROM pg_class WHERE relname = 'pg_am' UNION ALL SELECT 'pg_type'::regclass UNION ALL SELECT 'pg_proc'::regclass ORDER BY 1

@@ -1,16 +1,20 @@
 //! Keeps the types `regclass` and its kin where values become a list, and where they leave one.
 //!
 //! They are OIDs with a mark, which the engine's functions drop. The planner shows marked values by their names.
-use ancho_core::postgres::PgType;
-use arrow::datatypes::DataType;
+use std::sync::Arc;
+
+use ancho_core::postgres::{Base, PgType};
+use arrow::datatypes::{DataType, Field};
 use datafusion::{
     common::DFSchema,
-    logical_expr::{Expr, ExprSchemable},
+    logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan},
 };
 
 use super::{
     Binder,
+    error::Result,
     lists::{ELEMENT, keeps_elements},
+    scope::project,
 };
 use crate::{ast::catalog_forms::cast_function, dialect::numbers::type_of};
 
@@ -43,6 +47,27 @@ fn has_oids(expr: &Expr, schema: &DFSchema) -> bool {
         DataType::List(item) => *item.data_type() == DataType::UInt32,
         other => other == DataType::UInt32,
     }
+}
+
+/// Where one branch of a set operation has such a type and the other has plain OIDs, both have plain OIDs.
+pub(super) fn as_common_oids(left: &mut LogicalPlan, right: &mut LogicalPlan) -> Result<()> {
+    let types = |plan: &LogicalPlan| Vec::from_iter(plan.schema().fields().iter().map(|field| PgType::of(field)));
+    let (of_left, of_right, oid) = (types(left), types(right), PgType::from(Base::Oid));
+    for (plan, own, other) in [(left, &of_left, &of_right), (right, &of_right, &of_left)] {
+        let is_mixed = |at: usize| own[at].base.is_reg() && !own[at].array && other[at] == oid;
+        if (0..own.len()).any(is_mixed) {
+            let values = Vec::from_iter(plan.schema().iter().enumerate().map(|(at, (table, field))| {
+                let (column, to) = (Expr::from((table, field)), oid.mark(Field::new("", DataType::UInt32, true)));
+                match is_mixed(at) {
+                    true => Expr::Cast(Cast::new_from_field(Box::new(column), Arc::new(to)))
+                        .alias_qualified(table.cloned(), field.name()),
+                    false => column,
+                }
+            }));
+            *plan = project(std::mem::take(plan), values)?;
+        }
+    }
+    Ok(())
 }
 
 impl Binder<'_> {

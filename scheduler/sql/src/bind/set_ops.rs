@@ -56,6 +56,7 @@ impl Binder<'_> {
         }
         self.read_branch(&mut left, &right)?;
         self.read_branch(&mut right, &left)?;
+        super::registered::as_common_oids(&mut left.plan, &mut right.plan)?;
         if op == SetOperator::Union {
             let names = Vec::from_iter(left.plan.schema().fields().iter().map(|field| field.name().clone()));
             (left.plan, right.plan) = (named_like_union(left.plan, &names)?, named_like_union(right.plan, &names)?);

@@ -116,7 +116,7 @@ impl<'a> Granted<'a> {
     pub fn schema_list(&self, name: &str, owner: u32) -> Option<Vec<String>> {
         let mut items =
             self.items(&Securable::Schema(name.to_owned()), owner, "UC", &|held| letters(held, &OF_SCHEMAS));
-        if items.len() == 1 {
+        if items.len() == 1 && name != DEFAULT_SCHEMA {
             return None;
         }
         // Everyone sees this schema.

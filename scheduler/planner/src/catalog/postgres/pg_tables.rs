@@ -119,6 +119,7 @@ fn classes(catalog: &Catalog, rows: &mut Rows) {
         let details = catalog.details.get(oid);
         let (options, table) = match &relation.kind {
             Kind::Index { form, table, .. } => (Some(&form.options), catalog.details.get(table)),
+            Kind::Sequence { table, .. } => (None, catalog.details.get(table)),
             _ => (details.map(|details| &details.options), details),
         };
         let persistence = match table.is_some_and(|details| details.is_unlogged) {
