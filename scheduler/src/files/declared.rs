@@ -62,7 +62,9 @@ pub(crate) async fn declared_field(session: &SessionState, name: &str, sql: &str
 /// The schema that DataFusion gives a table of this one column.
 pub(crate) async fn planned_column(session: &SessionState, column: ColumnDef) -> Result<SchemaRef> {
     check_decimals(&column.data_type)?;
-    let table = CreateTableBuilder::new(ObjectName::from(vec![Ident::new("t")])).columns(vec![column]).build();
+    // The planner looks the name up, and the user may lack the privileges for a table that has it.
+    let table =
+        CreateTableBuilder::new(ObjectName::from(vec![Ident::new("__ancho_column")])).columns(vec![column]).build();
     match session.statement_to_plan(Statement::Statement(Box::new(Sql::CreateTable(table)))).boxed().await? {
         LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) => Ok(Arc::clone(create.input.schema().inner())),
         _ => Err(Error::internal("a column was planned as something else")),
