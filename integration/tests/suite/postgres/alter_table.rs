@@ -145,7 +145,7 @@ fn replicas_journals_and_snapshots_have_lists_and_copies() {
         for (name, _) in tables {
             expect(&client, &format!("{ROWS} {name}"), "101 100 8 x").await?;
             let listed =
-                format!("SELECT snapshot_id FROM system.snapshots WHERE table_name = '{name}' AND table_version = 1");
+                format!("SELECT snapshot_id FROM system.snapshots WHERE table_name = '{name}' AND version = 1");
             let id = first_column(&client.query(&listed).await?)?.concat();
             expect(&client, &format!("SELECT max(a) FROM {name} FOR SNAPSHOT AS OF '{id}'"), "100").await?;
         }

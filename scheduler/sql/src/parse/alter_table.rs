@@ -3,6 +3,7 @@
 //! | written | parsed as |
 //! |---|---|
 //! | `ALTER COLUMN a RESTART WITH 5` | `ALTER COLUMN a SET DEFAULT "ALTERATION restart with 5"` |
+//! | `ALTER COLUMN a TYPE t COLLATE c USING e` | `ALTER COLUMN a TYPE t USING (COLLATION.c, NULL, e)` |
 //! | `RENAME CONSTRAINT a TO b` | `RENAME COLUMN "CONSTRAINT a" TO b` |
 use datafusion::logical_expr::sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -10,6 +11,8 @@ use super::{identity::OPTIONS, is};
 
 /// Precedes the words of an `ALTER COLUMN`.
 pub const ALTERATION: &str = "__ancho_alteration ";
+/// Qualifies the collation of a new type.
+pub const COLLATION: &str = "__ancho_collation";
 /// Precedes the name of a constraint that is renamed.
 pub const CONSTRAINT: &str = "__ancho_constraint ";
 
@@ -56,6 +59,25 @@ fn of_action(mut tokens: Vec<TokenWithSpan>, is_first: bool) -> Vec<TokenWithSpa
         return tokens;
     }
     let at = start + usize::from(has(start + 1, &["column"])) + 2;
+    if has(start, &["alter"]) && (has(at, &["type"]) || has(at + 2, &["type"])) {
+        let using = (at..places.len()).find(|at| has(*at, &["using"]));
+        let Some(collate) = (at..using.unwrap_or(places.len())).find(|at| has(*at, &["collate"])) else {
+            return tokens;
+        };
+        let wrapped = |words: Vec<Token>| words.into_iter().map(TokenWithSpan::wrap);
+        let null = || vec![Token::Comma, Token::make_keyword("NULL")];
+        match using {
+            Some(using) => {
+                drop(tokens.splice(places[using]..=places[using], wrapped([null(), vec![Token::Comma]].concat())))
+            }
+            None => tokens.extend(wrapped(null())),
+        }
+        tokens.push(TokenWithSpan::wrap(Token::RParen));
+        let opening =
+            vec![Token::make_keyword("USING"), Token::LParen, Token::make_word(COLLATION, None), Token::Period];
+        tokens.splice(places[collate]..=places[collate], wrapped(opening));
+        return tokens;
+    }
     let is_known = has(at, &["restart"])
         || (has(at, &["set"]) && (has(at + 1, &OPTIONS) || has(at + 1, &["no", "generated"])))
         || (has(at, &["drop"]) && has(at + 1, &["identity", "expression"]));

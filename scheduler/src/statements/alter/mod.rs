@@ -141,6 +141,10 @@ impl AlterTable {
     fn table<'a>(&self, state: &'a ClusterState) -> Result<Option<&'a Arc<Table>>> {
         let name = self.target()?;
         match state.table(&name) {
+            None if !self.if_exists && state.view(&name).is_some() => {
+                let text = format!("{name} is a view, not a table; change it with CREATE OR REPLACE VIEW");
+                Err(Error::not_found(text).in_postgresql(Refinement::WrongObjectType))
+            }
             None if !self.if_exists => Err(Error::not_found(format!("table {name} does not exist"))),
             table => Ok(table),
         }

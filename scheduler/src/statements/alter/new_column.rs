@@ -189,7 +189,10 @@ impl Plan {
                 self.later.push(Action::AddConstraint { declared, not_valid: false });
                 continue;
             }
-            let (name, constraint) = declared.resolve(session, Shape::of(table), constraints).boxed().await?;
+            // Planning it over all columns would take long for a wide table.
+            let own = Arc::new(table.schema.0.project(&[index])?);
+            let (name, constraint) =
+                declared.resolve(session, Shape::of(table).with_columns(&own), constraints).boxed().await?;
             constraints.named.insert(name, Constraint { validated: true, ..constraint });
             self.take(Command::AlterConstraints(Box::new(change)))?;
         }

@@ -3,7 +3,7 @@ use ancho_common::{
     dialect::folded,
     error::{Error, Result},
 };
-use ancho_sql::parse::alter_table::{ALTERATION, CONSTRAINT};
+use ancho_sql::parse::alter_table::{ALTERATION, COLLATION, CONSTRAINT};
 use datafusion::logical_expr::sqlparser::ast::{
     self, AlterColumnOperation, AlterTableOperation, ColumnDef, ColumnOption, ConstraintCharacteristics, DropBehavior,
     ForeignKeyConstraint, Ident, ObjectName, PrimaryKeyConstraint, RenameTableNameKind, SqlOption, TableConstraint,
@@ -170,10 +170,13 @@ impl Action {
             return Ok(Self::Edit(Edit::Generation { column, alteration }));
         }
         Ok(match operation {
-            AlterColumnOperation::SetDataType { data_type, using, .. } => Self::ChangeType {
-                column: ColumnDef { name, data_type, options: Vec::new() },
-                using: using.map(Box::new),
-            },
+            AlterColumnOperation::SetDataType { data_type, using, .. } => {
+                let mut column = ColumnDef { name, data_type, options: Vec::new() };
+                let using = using.and_then(|value| take_collation(&mut column, value));
+                options::check(std::slice::from_ref(&column))?;
+                column.options.clear();
+                Self::ChangeType { column, using: using.map(Box::new) }
+            }
             AlterColumnOperation::SetDefault { value } => {
                 Self::Edit(Edit::Default { column, value: Some(Box::new(value)) })
             }
@@ -259,6 +262,19 @@ impl NewKey {
         }
         Ok(Self { name: name.map(folded), columns })
     }
+}
+
+/// Gives the column its `COLLATE`, which is parsed as a part of `USING`. Returns the `USING` that was written.
+fn take_collation(column: &mut ColumnDef, using: ast::Expr) -> Option<ast::Expr> {
+    let ast::Expr::Tuple(mut parts) = using else { return Some(using) };
+    let collation = match parts.first() {
+        Some(ast::Expr::CompoundIdentifier(names)) if names.first().is_some_and(|first| first.value == COLLATION) => {
+            ObjectName::from(names[1..].to_vec())
+        }
+        _ => return Some(ast::Expr::Tuple(parts)),
+    };
+    column.options.push(ast::ColumnOptionDef { name: None, option: ColumnOption::Collation(collation) });
+    parts.drain(2..).next()
 }
 
 /// Whether a constraint is enforced, and checked by each statement.

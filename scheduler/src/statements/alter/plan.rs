@@ -31,6 +31,9 @@ use crate::{
     write::routes,
 };
 
+/// What a column is called that is about to be dropped.
+pub(super) const DROPPED: &str = "(dropped column)";
+
 #[derive(Debug)]
 pub(crate) struct Plan {
     /// The table before.
@@ -45,6 +48,9 @@ pub(crate) struct Plan {
     pub(super) dropped_foreign_keys: Vec<(TableId, String)>,
     /// What follows the changes of columns.
     pub(super) later: Vec<Action>,
+    adds_columns: bool,
+    /// The only column was dropped, and stays as [`DROPPED`] until there is another.
+    keeps_dropped: bool,
 }
 
 impl Plan {
@@ -57,6 +63,8 @@ impl Plan {
             not_null: Vec::new(),
             dropped_foreign_keys: Vec::new(),
             later: Vec::new(),
+            adds_columns: false,
+            keeps_dropped: false,
         })
     }
 
@@ -68,8 +76,12 @@ impl Plan {
     ) -> BoxFuture<'a, Result<Self>> {
         Box::pin(async move {
             let mut plan = Self::new(table)?;
+            plan.adds_columns = actions.iter().any(|action| matches!(action, Action::AddColumn(_)));
             for action in actions {
                 plan.add(session, state, action).boxed().await?;
+            }
+            if plan.keeps_dropped {
+                plan.change(state, ColumnChange::Drop { name: DROPPED.to_owned() })?;
             }
             plan.declare_not_null(session, state).boxed().await?;
             if !plan.rewrite.parts.is_empty() {
@@ -122,6 +134,10 @@ impl Plan {
                 let cascades = *behavior == Some(DropBehavior::Cascade);
                 if cascades || SqlDialect::of(session.config()).is_postgresql() {
                     self.drop_indexes_of(state, name)?;
+                }
+                if self.adds_columns && self.table().schema.0.fields().len() == 1 {
+                    self.keeps_dropped = true;
+                    return self.change(state, ColumnChange::Rename { name: name.clone(), to: DROPPED.to_owned() });
                 }
                 self.change(state, ColumnChange::Drop { name: name.clone() })
             }
@@ -250,6 +266,10 @@ impl Plan {
         if !table.primary_key.is_empty() {
             let text = format!("table {} has a primary key already", table.name);
             return Err(Error::invalid(text).refined(Refinement::BadDefinition));
+        }
+        if let Some(twice) = key.columns.iter().enumerate().find(|(at, name)| key.columns[..*at].contains(name)) {
+            let text = format!("the primary key names column {} twice", twice.1);
+            return Err(Error::invalid(text).in_postgresql(Condition::DuplicateColumn));
         }
         if let Some(name) = &key.name {
             check_key_name(state, table, name)?;

@@ -20,11 +20,8 @@ use ancho_planner::catalog::{
 use datafusion::logical_expr::sqlparser::ast;
 use futures::{FutureExt, future::BoxFuture};
 
-use super::{parse::Action, view_text};
+use super::{parse::Action, plan::DROPPED, view_text};
 use crate::{context::StatementContext, datasets::queries::plan::as_view, statements::constraints::names::name_key};
-
-/// What a dropped column is called while it is found out which views use it.
-const DROPPED: &str = "(dropped column)";
 
 /// The views of any kind that name a table or view.
 fn readers(state: &ClusterState, name: &TableName) -> Result<Vec<View>> {
