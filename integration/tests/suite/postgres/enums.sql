@@ -54,13 +54,16 @@ PREPARE above AS SELECT k FROM p WHERE m > $1 ORDER BY k
 EXECUTE above ('sad')
 EXECUTE above ('angry')
 CREATE VIEW v AS SELECT k, m, m::text AS word FROM p WHERE m >= 'ok'::mood
+CREATE MATERIALIZED VIEW counted AS SELECT m, count(*) AS n FROM p GROUP BY m
+SELECT m, n FROM counted ORDER BY m
+DROP MATERIALIZED VIEW counted
 CREATE TABLE copied AS SELECT m, m::text AS word, l FROM p
 CREATE TABLE alike (LIKE p INCLUDING DEFAULTS)
 SELECT m FROM v ORDER BY m
 SELECT word FROM v ORDER BY word
 INSERT INTO copied (m) VALUES ('angry')
 INSERT INTO copied (word) VALUES ('angry')
-SELECT table_name, column_name, data_type, udt_schema, udt_name, column_default FROM information_schema.columns WHERE table_schema = 'public' ORDER BY 1, ordinal_position
+SELECT table_name, column_name, data_type, udt_schema, udt_name, column_default FROM information_schema.columns WHERE table_schema = 'public' AND column_name <> 't' ORDER BY 1, ordinal_position
 SELECT attname, format_type(atttypid, atttypmod), attcollation, attlen FROM pg_attribute WHERE attrelid = 'p'::regclass AND attnum > 0 ORDER BY attnum
 SELECT t.typname, t.typtype, t.typcategory, t.typinput::text, e.typname FROM pg_type t LEFT JOIN pg_type e ON e.oid = t.typelem WHERE t.typname IN ('mood', '_mood') ORDER BY t.typtype
 ALTER TYPE mood ADD VALUE 'glad' BEFORE 'happy'

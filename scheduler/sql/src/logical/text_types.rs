@@ -40,6 +40,13 @@ pub fn of_columns(plan: &LogicalPlan) -> Vec<Option<TextType>> {
     traced_columns(plan)
 }
 
+/// For each column of a plan, the mark of its enum type.
+#[doc(hidden)]
+#[must_use]
+pub fn enums_of_columns(plan: &LogicalPlan) -> Vec<Option<MarkedType>> {
+    enums::of_columns(plan).into_iter().map(|own| own.map(enums::mark)).collect()
+}
+
 /// For each column of a plan, the types that a table marks it with. A `JSONB` is a `JSON` too.
 #[doc(hidden)]
 #[must_use]

@@ -126,6 +126,7 @@ pub(crate) fn plan<'a>(
             plan = with_columns(plan, &view)?;
         }
         let (marks, declared) = (text_types::of_columns(&plan), text_types::declared::of_columns(&plan));
+        let enums = text_types::enums_of_columns(&plan);
         let plan = result_types::without_durations(result_types::resolve(plan, session)?)?;
         let all = stored_schema(&time_zone::stored(plan.schema().as_arrow(), session), true);
         let mut fields = Vec::new();
@@ -142,6 +143,9 @@ pub(crate) fn plan<'a>(
                 if let Some(mark) = declared.get(at).copied().flatten().filter(|_| reader.dialect().is_postgresql()) {
                     field = mark.mark(field);
                 }
+            }
+            if let Some(mark) = enums.get(at).copied().flatten() {
+                field = mark.mark(field);
             }
             fields.push(field);
         }

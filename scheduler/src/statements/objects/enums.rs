@@ -188,7 +188,8 @@ impl Run<'_> {
                 };
                 rewrite.set_value(column, &value)?;
             }
-            self.engine.copy_table(&table, rewrite, self.caller).await?;
+            // Under the same request, the second copy would count as a repetition of the first.
+            self.engine.copy_table(&table, rewrite, &self.caller.unnamed()).await?;
         }
         Ok(())
     }
