@@ -265,7 +265,7 @@ impl StatementContext {
                 engine.state().await?.require(ClusterVersion::V3, "a foreign key")?;
                 let rows = engine.create(create, parameters, &caller.unnamed()).await?;
                 for key in keys {
-                    engine.add_foreign_key(&object_name(&create.name)?, key).await?;
+                    engine.add_foreign_key(&object_name(&create.name)?, key, false).await?;
                 }
                 Ok::<u64, Error>(rows)
             };

@@ -62,3 +62,7 @@ SELECT k, ARRAY(WITH RECURSIVE r AS (SELECT o.k AS n, o.a UNION ALL SELECT t.k, 
 SELECT k, (WITH RECURSIVE r (n) AS (SELECT 0 UNION SELECT n + 1 FROM r WHERE n < coalesce(o.a, 3)) SELECT sum(n) FROM r) FROM t o ORDER BY 1
 SELECT 'pg_signal_backend' = ANY (ARRAY(WITH RECURSIVE c AS (SELECT pg_roles.oid, pg_roles.rolname FROM pg_roles WHERE pg_roles.oid = roles.oid UNION ALL SELECT m.roleid, r.rolname FROM c JOIN pg_auth_members m ON m.member = c.oid JOIN pg_roles r ON r.oid = m.roleid) SELECT rolname FROM c)) FROM pg_roles roles WHERE rolname = current_user
 SELECT oid FROM pg_class WHERE relname = 'pg_am' UNION ALL SELECT 'pg_type'::regclass UNION ALL SELECT 'pg_proc'::regclass ORDER BY 1
+CREATE TABLE p (a INT, b INT UNIQUE WITH (fillfactor = 90) USING INDEX TABLESPACE pg_default, PRIMARY KEY (a) INCLUDE (b)) USING heap WITH (fillfactor = 50) TABLESPACE pg_default
+ALTER TABLE p ADD CONSTRAINT f FOREIGN KEY (b) REFERENCES p ON DELETE NO ACTION ON UPDATE CASCADE INITIALLY DEFERRED NOT VALID; SELECT pg_get_constraintdef(oid), convalidated FROM pg_constraint WHERE conname = 'f'
+ALTER TABLE p VALIDATE CONSTRAINT f
+SELECT pg_get_constraintdef(oid), convalidated FROM pg_constraint WHERE conname = 'f'

@@ -8,7 +8,7 @@ const BLANK: Token = Token::Whitespace(Whitespace::Space);
 
 pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
     let first = tokens.iter().find(|t| !matches!(t.token, Token::Whitespace(_) | Token::SemiColon));
-    if !first.is_some_and(|first| is(&first.token, &["comment", "create", "drop"])) {
+    if !first.is_some_and(|first| is(&first.token, &["alter", "comment", "create", "drop"])) {
         return;
     }
     let mut words: Vec<&mut Token> = tokens
@@ -23,7 +23,8 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
         note("UNLOGGED");
         **unlogged = BLANK;
     }
-    if let [_, index, concurrently, _, ..] = words.as_mut_slice()
+    if let [verb, index, concurrently, _, ..] = words.as_mut_slice()
+        && !is(verb, &["alter"])
         && is(index, &["index"])
         && is(concurrently, &["concurrently"])
     {
@@ -38,6 +39,10 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
         && words.iter().take(6).take_while(|word| !is(word, &["view"])).any(|word| is(word, &["table"]));
     if creates_table {
         blank_placement(&mut words);
+    }
+    if creates_table || matches!(words.as_slice(), [alter, table, ..] if is(alter, &["alter"]) && is(table, &["table"]))
+    {
+        blank_index_parameters(&mut words);
     }
     match words.as_mut_slice() {
         [comment, .., text] if is(comment, &["comment"]) => {
@@ -75,5 +80,36 @@ fn blank_placement(words: &mut [&mut Token]) {
         note(clause);
         *words[at - 1] = BLANK;
         *words[at] = BLANK;
+    }
+}
+
+/// Removes `INCLUDE (…)`, `WITH (…)` and `USING INDEX TABLESPACE name` after `PRIMARY KEY` and `UNIQUE`.
+fn blank_index_parameters(words: &mut [&mut Token]) {
+    // The position after a list in parentheses, if one starts here.
+    let after_list = |words: &[&mut Token], at: usize| {
+        let rest = words.get(at..).filter(|rest| rest.first().is_some_and(|first| **first == Token::LParen))?;
+        Some(at + rest.iter().position(|word| **word == Token::RParen)? + 1)
+    };
+    let are = |words: &[&mut Token], at: usize, wanted: &[&str]| {
+        wanted.iter().enumerate().all(|(ahead, own)| words.get(at + ahead).is_some_and(|word| is(word, &[own])))
+    };
+    let mut at = 0;
+    while at < words.len() {
+        let is_key = are(words, at, &["unique"]) || (at > 0 && are(words, at - 1, &["primary", "key"]));
+        at += 1;
+        if !is_key {
+            continue;
+        }
+        at = after_list(words, at).unwrap_or(at);
+        loop {
+            let end = match are(words, at, &["include"]) || are(words, at, &["with"]) {
+                true => after_list(words, at + 1),
+                false => (are(words, at, &["using", "index", "tablespace"]) && at + 4 <= words.len()).then_some(at + 4),
+            };
+            let Some(end) = end else { break };
+            note("INCLUDE, WITH or TABLESPACE of a key");
+            words[at..end].iter_mut().for_each(|word| **word = BLANK);
+            at = end;
+        }
     }
 }

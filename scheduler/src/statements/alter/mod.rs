@@ -293,7 +293,7 @@ async fn run_action(engine: &StatementContext, name: &TableName, action: &Action
         Action::AddConstraint { declared, not_valid: true } => engine.add_unvalidated(table.id, declared).boxed().await,
         Action::ValidateConstraint(constraint) => engine.validate_constraint(table.id, constraint).boxed().await,
         Action::RenameConstraint { name, to } => engine.rename_constraint(table.id, name, to).boxed().await,
-        Action::AddForeignKey(key) => engine.add_foreign_key(name, key).boxed().await,
+        Action::AddForeignKey { key, not_valid } => engine.add_foreign_key(name, key, *not_valid).boxed().await,
         Action::AddColumn(column) => {
             engine.comment_columns(name, std::slice::from_ref(&column.definition)).boxed().await
         }

@@ -99,7 +99,9 @@ impl Plan {
         if let Some(key) = &column.key {
             self.add_key(state, key)?;
         }
-        self.later.extend(column.references.iter().map(|key| Action::AddForeignKey(Box::new(key.clone()))));
+        self.later.extend(
+            column.references.iter().map(|key| Action::AddForeignKey { key: Box::new(key.clone()), not_valid: false }),
+        );
         if !comments(std::slice::from_ref(&column.definition)).is_empty() {
             self.later.push(Action::AddColumn(column.clone()));
         }

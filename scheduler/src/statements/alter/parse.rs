@@ -49,7 +49,10 @@ pub(super) enum Action {
         not_valid: bool,
     },
     AddPrimaryKey(NewKey),
-    AddForeignKey(Box<ForeignKeyConstraint>),
+    AddForeignKey {
+        key: Box<ForeignKeyConstraint>,
+        not_valid: bool,
+    },
     DropConstraint {
         name: String,
         if_exists: bool,
@@ -147,7 +150,7 @@ impl Action {
     fn of_constraint(constraint: TableConstraint, not_valid: bool) -> Result<Self> {
         let action = match constraint {
             // No foreign key is validated.
-            TableConstraint::ForeignKey(key) => return Ok(Self::AddForeignKey(Box::new(key))),
+            TableConstraint::ForeignKey(key) => return Ok(Self::AddForeignKey { key: Box::new(key), not_valid }),
             TableConstraint::PrimaryKey(key) => {
                 let columns = plain_columns(&key.columns).ok_or_else(not_supported)?;
                 Self::AddPrimaryKey(NewKey::of(&key, key.name.as_ref(), columns)?)

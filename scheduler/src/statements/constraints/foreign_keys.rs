@@ -2,15 +2,18 @@
 use ancho_common::{
     dialect::folded,
     error::{Condition, Error, Result},
+    ids::TableId,
     release::ClusterVersion,
 };
 use ancho_control::state::{
     ClusterState, ForeignKey, MAX_NAME_BYTES, Table, TableName, definitions::Step, lookup::existing,
 };
+use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_name;
 use datafusion::logical_expr::sqlparser::ast::{
     ColumnDef, ColumnOption, CreateTable, ForeignKeyConstraint, Spanned, TableConstraint,
 };
+use futures::FutureExt;
 
 use super::declare::{check_name, free_name};
 use crate::{
@@ -21,6 +24,9 @@ use crate::{
         show_create::{identifier, identifiers, qualified},
     },
 };
+
+/// Ends the options of a key whose stored rows PostgreSQL must not check when it restores a dump.
+const NOT_VALID: &str = " NOT VALID";
 
 /// Takes the foreign keys out of a column.
 pub(crate) fn take_from(column: &mut ColumnDef) -> Vec<ForeignKeyConstraint> {
@@ -48,7 +54,7 @@ pub(crate) fn take(create: &mut CreateTable) -> Vec<ForeignKeyConstraint> {
 pub(crate) fn elements(state: &ClusterState, table: &Table) -> Vec<String> {
     let lines = state.foreign_keys(table.id).map(|(name, key, target)| {
         let (name, columns, referenced) = (identifier(name), identifiers(&key.columns), identifiers(&key.referenced));
-        let (target, options) = (qualified(&target.name), &key.options);
+        let (target, options) = (qualified(&target.name), key.options.trim_end_matches(NOT_VALID));
         format!("CONSTRAINT {name} FOREIGN KEY ({columns}) REFERENCES {target} ({referenced}){options} NOT ENFORCED")
     });
     lines.collect()
@@ -70,7 +76,12 @@ fn options(key: &ForeignKeyConstraint) -> String {
 
 impl StatementContext {
     /// Adds a foreign key as a step of the transaction.
-    pub(crate) async fn add_foreign_key(&self, table: &TableName, declared: &ForeignKeyConstraint) -> Result<()> {
+    pub(crate) async fn add_foreign_key(
+        &self,
+        table: &TableName,
+        declared: &ForeignKeyConstraint,
+        not_valid: bool,
+    ) -> Result<()> {
         let (state, target) = (self.state().await?, object_name(&declared.foreign_table)?);
         state.require(ClusterVersion::V3, "a foreign key")?;
         Need::Definition(target.clone()).check(&self.access(&state)?, &state, self.dialect())?;
@@ -98,7 +109,8 @@ impl StatementContext {
         }
         let name = declared.name.as_ref().map_or_else(|| default_name(&state, &table, &columns), folded);
         check_name(&name)?;
-        let key = Some(ForeignKey { columns, table: target.id, referenced, options: options(declared) });
+        let validity = if not_valid && state.cluster_version() >= ClusterVersion::V4 { NOT_VALID } else { "" };
+        let key = Some(ForeignKey { columns, table: target.id, referenced, options: options(declared) + validity });
         self.defer(Step::ForeignKey { table: table.id, name: name.clone(), key }).await.map_err(|error| {
             let own = wrong_column(&declared.columns, &table.schema.0);
             match own.or_else(|| wrong_column(&declared.referred_columns, &target.schema.0)) {
@@ -110,6 +122,22 @@ impl StatementContext {
             self.request.notices.warn(format!("foreign key {name} is not enforced: no write is checked or cascaded"));
         }
         Ok(())
+    }
+
+    /// Removes the `NOT VALID` of a foreign key.
+    pub(super) async fn mark_valid(&self, table: TableId, name: &str, key: &ForeignKey) -> Result<()> {
+        let Some(options) = key.options.strip_suffix(NOT_VALID) else { return Ok(()) };
+        let (valid, caller) = (&ForeignKey { options: options.to_owned(), ..key.clone() }, &Caller::default());
+        let steps = |engine: Self| {
+            let steps = async move {
+                for key in [None, Some(valid.clone())] {
+                    engine.defer(Step::ForeignKey { table, name: name.to_owned(), key }).await?;
+                }
+                Ok::<u64, Error>(0)
+            };
+            steps.boxed()
+        };
+        self.atomically(caller, steps).await.map(drop)
     }
 }
 

@@ -66,9 +66,9 @@ impl StatementContext {
         let table = table_of(&state, id)?;
         let found = find(&state, table, name)?.ok_or_else(|| no_constraint(table, name))?;
         let constraint = match (found, table.constraints()?.named.remove(name)) {
-            (Named::ForeignKey(_), _) => {
+            (Named::ForeignKey(key), _) => {
                 self.request.notices.warn(format!("foreign key {name} is not enforced: no row is checked"));
-                return Ok(());
+                return self.mark_valid(id, name, key).await;
             }
             (_, Some(constraint)) if !constraint.validated => constraint,
             (_, Some(Constraint { check: Some(_), .. })) => return Ok(()),
