@@ -152,6 +152,19 @@ mod tests {
         assert!(ColumnChange::redeclare(Field::new("c", DataType::Int8, false)).apply(&after).is_err());
     }
 
+    /// As journals and assignments have it.
+    #[test]
+    fn a_stored_list_keeps_its_meaning() {
+        let list: ColumnChange = serde_json::from_str(include_str!("list.json")).unwrap();
+        let before =
+            Schema::new(vec![Field::new("title", DataType::Utf8View, false), column("founded", DataType::Int64)]);
+        let after = list.apply(&before).unwrap();
+        let columns =
+            after.fields().iter().map(|field| (field.name().as_str(), field.is_nullable(), field.metadata().len()));
+        assert_eq!(columns.collect::<Vec<_>>(), [("label", true, 2), ("seven", true, 0)]);
+        assert_eq!(list.parts()[2].initial_value().unwrap(), Some(ScalarValue::Int32(Some(7))));
+    }
+
     #[test]
     fn a_list_keeps_its_parts_when_it_is_stored() {
         let text = serde_json::to_string(&ColumnChange::list(parts())).unwrap();
