@@ -7,6 +7,7 @@ use ancho_common::{
     release::ClusterVersion,
     spec::query::StoredQuery,
     sql_text::significant,
+    text_types::MarkedType,
 };
 use ancho_control::state::{
     ClusterState, Command, Comments, ObjectChange, Schema, TableName, View, functions::Bindings,
@@ -17,6 +18,7 @@ use ancho_planner::catalog::{
 };
 use ancho_sql::{
     ast::{file_calls, versions},
+    logical::text_types::enums_of_columns,
     parse::{as_of, statement::standard},
     redact::redacted,
 };
@@ -140,7 +142,7 @@ impl CreateView {
         let outputs = time_zone::stored(&announced, attempt.session());
         let by_name = outputs.fields().iter().filter(|_| self.query.has_wildcard);
         Ok(View {
-            columns: self.named(&outputs)?,
+            columns: self.named(&outputs, &enums_of_columns(&plan))?,
             outputs: by_name.map(|field| field.name().clone()).collect(),
             ..view
         })
@@ -174,8 +176,8 @@ impl CreateView {
         Ok(())
     }
 
-    /// The columns of the view, given those of its query.
-    fn named(&self, outputs: &ArrowSchema) -> Result<Schema> {
+    /// The columns of the view, given those of its query and their enum types.
+    fn named(&self, outputs: &ArrowSchema, enums: &[Option<MarkedType>]) -> Result<Schema> {
         let (given, available) = (self.columns.len(), outputs.fields().len());
         if let Some((_, at)) = self.columns.get(available) {
             return Err(Error::invalid(format!(
@@ -193,7 +195,11 @@ impl CreateView {
                 let text = format!("view {} has column {name} more than once; give each its own name{at}", self.name);
                 return Err(Error::invalid(text).with(Condition::DuplicateColumn));
             }
-            fields.push(Field::new(name, output.data_type().clone(), true).with_metadata(output.metadata().clone()));
+            let field = Field::new(name, output.data_type().clone(), true).with_metadata(output.metadata().clone());
+            fields.push(match enums.get(index).copied().flatten() {
+                Some(own) => own.mark(field),
+                None => MarkedType::without_enum(field),
+            });
         }
         Ok(Schema(Arc::new(ArrowSchema::new(fields))))
     }

@@ -204,6 +204,13 @@ impl MarkedType {
         if let Self::Enum(id) | Self::EnumList(id) = Self::of(field)? { Some(id) } else { None }
     }
 
+    /// Removes the mark of an enum type, which a cast to text keeps.
+    #[must_use]
+    pub fn without_enum(mut field: Field) -> Field {
+        field.metadata_mut().remove(ENUM_KEY);
+        field
+    }
+
     /// A column as one of this type.
     #[must_use]
     pub fn mark(self, mut field: Field) -> Field {
