@@ -8,7 +8,7 @@ use ancho_core::{
     error::{Condition, Error},
 };
 use arrow::{
-    array::{ArrayRef, AsArray, Int64Array, ListArray, StringViewArray},
+    array::{Array, ArrayRef, AsArray, Int64Array, ListArray, StringViewArray},
     datatypes::{DataType, Int64Type},
 };
 use datafusion::{
@@ -24,6 +24,7 @@ const CHECKED_LIST: &str = "ancho_enum_list";
 const POSITION: &str = "ancho_enum_position";
 const POSITIONS: &str = "ancho_enum_positions";
 const LABEL: &str = "ancho_enum_label";
+const LABELS: &str = "ancho_enum_labels";
 const RANGE: &str = "ancho_enum_range";
 
 /// An enum type.
@@ -67,6 +68,12 @@ impl Labels {
         self.call(LABEL, vec![position])
     }
 
+    /// The same for a list of positions.
+    #[must_use]
+    pub fn labels_at(&self, positions: Expr) -> Expr {
+        self.call(LABELS, vec![positions])
+    }
+
     /// The labels from one to another. NULL stands for the first or the last.
     #[must_use]
     pub fn range(&self, from: Expr, to: Expr) -> Expr {
@@ -108,14 +115,14 @@ impl Labels {
 pub fn returned(call: &ScalarFunction) -> Option<(u32, bool)> {
     let is_list = match call.name() {
         CHECKED | LABEL => false,
-        CHECKED_LIST | RANGE => true,
+        CHECKED_LIST | LABELS | RANGE => true,
         _ => return None,
     };
     let text = call.args.get(1)?.as_literal()?.try_as_str()??;
     Some((text.split_once(' ')?.0.parse().ok()?, is_list))
 }
 
-pub(super) fn functions() -> [Arc<ScalarUDF>; 6] {
+pub(super) fn functions() -> [Arc<ScalarUDF>; 7] {
     let integers = DataType::new_list(DataType::Int64, true);
     [
         Scalar::new(CHECKED, &[Takes::Text, Takes::Text], DataType::Utf8View, checked),
@@ -123,6 +130,7 @@ pub(super) fn functions() -> [Arc<ScalarUDF>; 6] {
         Scalar::new(POSITION, &[Takes::Text, Takes::Text], DataType::Int64, position),
         Scalar::new(POSITIONS, &[Takes::Texts, Takes::Text], integers, positions),
         Scalar::new(LABEL, &[Takes::Integer, Takes::Text], DataType::Utf8View, label),
+        Scalar::new(LABELS, &[Takes::Any, Takes::Text], list_of_texts(), labels_at),
         Scalar::new(RANGE, &[Takes::Text, Takes::Text, Takes::Text], list_of_texts(), range),
     ]
     .map(Scalar::function)
@@ -155,6 +163,21 @@ fn label(arguments: &[ArrayRef], _: usize) -> Result<ArrayRef> {
     let all = Labels::of(&arguments[1])?.labels;
     let at = |position: Option<i64>| all.get(usize::try_from(position?).ok()?).map(String::as_str);
     Ok(Arc::new(arguments[0].as_primitive::<Int64Type>().iter().map(at).collect::<StringViewArray>()))
+}
+
+fn labels_at(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    let all = Labels::of(&arguments[1])?.labels;
+    let lists = arrow::compute::cast(&arguments[0], &DataType::new_list(DataType::Int64, true))?;
+    super::scalar::list_column(rows, &mut |row, push| {
+        if lists.is_null(row) {
+            return Ok(false);
+        }
+        let positions = lists.as_list::<i32>().value(row);
+        for position in positions.as_primitive::<Int64Type>() {
+            push(position.and_then(|at| all.get(usize::try_from(at).ok()?)).map(String::as_str))?;
+        }
+        Ok(true)
+    })
 }
 
 fn range(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {

@@ -12,7 +12,7 @@ pub use crate::compat::sort_keys::{expr_planner, separate};
 /// `name <this> value` is the input column of that name, or the value if there is none. Only the planner knows which.
 pub const COLUMN_OR: &str = "ancho_column_or";
 
-const VOLATILE: [&str; 6] = ["random", "rand", "uuid", "gen_random_uuid", "uuidv4", "uuidv7"];
+const VOLATILE: [&str; 7] = ["random", "rand", "uuid", "gen_random_uuid", "uuidv4", "uuidv7", "nextval"];
 
 pub(crate) fn contains(node: &impl Walk, wanted: impl Fn(&Expr) -> bool) -> bool {
     walk_expressions(node, |part| if wanted(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })

@@ -49,8 +49,8 @@ impl Visitor for Check {
             let before: usize = tables[..=position].iter().map(|earlier| uses(&earlier.query, &name)).sum();
             if uses(query, &name) - before > 1 {
                 return ControlFlow::Break(Error::unsupported(format!(
-                    "reading the WITH query {name} more than once is not supported, since random(), uuid() or TABLESAMPLE \
-                     would give each use other rows; store it with CREATE TABLE … AS"
+                    "reading the WITH query {name} more than once is not supported, since random(), uuid(), nextval() \
+                     or TABLESAMPLE would give each use other rows; store it with CREATE TABLE … AS"
                 )).at(table.alias.name.span));
             }
             volatile.push(name);

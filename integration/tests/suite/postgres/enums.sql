@@ -31,6 +31,7 @@ SELECT k FROM p ORDER BY l DESC NULLS LAST, k
 SELECT k FROM p ORDER BY m::text, k
 SELECT k FROM p WHERE ms IS NOT NULL ORDER BY ms
 SELECT DISTINCT m FROM p ORDER BY 1 DESC
+SELECT array_agg(DISTINCT m), array_agg(DISTINCT m ORDER BY m DESC), array_agg(DISTINCT m) FILTER (WHERE k < 0) FROM p
 SELECT DISTINCT ON (m) m, k FROM p ORDER BY m, k DESC
 SELECT m, count(*) FROM p GROUP BY m HAVING m > 'sad' ORDER BY m
 SELECT min(m), max(m), max(l), max(m::text), mode() WITHIN GROUP (ORDER BY m), percentile_disc(0.1) WITHIN GROUP (ORDER BY m) FROM p

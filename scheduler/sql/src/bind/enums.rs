@@ -228,13 +228,22 @@ impl Binder<'_> {
                 _ => Ok(None),
             },
             Expr::AggregateFunction(call) => {
-                if call.params.distinct
-                    && call.params.order_by.iter().any(|key| self.labels(self.type_of(&key.expr, scope)).is_some())
-                {
-                    let text = "ORDER BY an enum value in an aggregate with DISTINCT is not supported; use a subquery";
-                    return Err(Error::unsupported(text).into());
-                }
+                let keys = Vec::from_iter(call.params.order_by.iter().map(|key| self.type_of(&key.expr, scope)));
                 self.keys_by_position(&mut call.params.order_by, scope);
+                if call.params.distinct
+                    && let Some(labels) = keys.iter().find_map(|own| self.labels(*own))
+                {
+                    // With `DISTINCT` the key must be the argument, so this collects positions.
+                    let ("array_agg", [own @ SqlType::Enum(_)], [value]) =
+                        (call.func.name(), keys.as_slice(), call.params.args.as_mut_slice())
+                    else {
+                        let text = "ORDER BY an enum value in this aggregate with DISTINCT is not supported";
+                        return Err(Error::unsupported(text).into());
+                    };
+                    self.by_position(*own, value);
+                    *expr = labels.labels_at(take(expr));
+                    return Ok(());
+                }
                 self.choose_by_position(call.func.name(), &mut call.params.args, scope)
             }
             Expr::WindowFunction(call) => {
