@@ -57,7 +57,7 @@ impl Systems {
         self.postgres.execute(&format!("CREATE DATABASE {name}")).await?;
         self.copy(&self.ancho(), name, &format!("{format} {selection}"), "").await?;
         let original = self.output("pg_dump", "postgres", selection).await?;
-        let (wanted, found) = (comparable(&original), comparable(&self.output("pg_dump", name, "").await?));
+        let (wanted, found) = (comparable(&original), comparable(&self.output("pg_dump", name, selection).await?));
         let lacking = |one: &[String], other: &[String]| {
             Vec::from_iter(one.iter().filter(|line| !other.contains(line)).cloned()).join("\n")
         };
@@ -82,11 +82,6 @@ fn a_database_is_equal_after_the_way_there_and_back() {
         systems.postgres.execute(include_str!("dumps.sql")).await?;
         systems.copy("postgres", &systems.ancho(), "", "").await?;
         systems.check_way_back("plain", "", "").await?;
-        systems.check_way_back("definitions", "", "--schema-only").await?;
-        systems.check_way_back("one_table", "-Fc", "-t notes").await?;
-
-        systems.copy("postgres", &systems.ancho(), "-Fc", "--clean --if-exists --single-transaction").await?;
-        systems.check_way_back("custom", "-Fc", "").await?;
         let client = connect(&systems.ancho()).await?;
         ensure!(rows(&client, "INSERT INTO customers (email) VALUES ('c@x') RETURNING id, mood").await? == ["3|ok"]);
         ensure!(rows(&client, "INSERT INTO sales.orders (customer) VALUES (3) RETURNING id").await? == ["102"]);
@@ -111,4 +106,23 @@ fn what_was_made_here_is_restored_in_postgresql() {
         drop(client);
         systems.cluster.stop().await
     });
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn archives_and_parts_of_a_database_are_equal_too() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let systems = Systems::start().await?;
+            systems.postgres.execute(include_str!("dumps.sql")).await?;
+            systems.copy("postgres", &systems.ancho(), "--schema-only", "--single-transaction").await?;
+            systems.check_way_back("definitions", "", "--schema-only").await?;
+            systems.copy("postgres", &systems.ancho(), "-Fc", "--clean --if-exists --single-transaction").await?;
+            systems.check_way_back("custom", "-Fc", "").await?;
+            systems.check_way_back("one_table", "-Fc", "-t notes").await?;
+            systems.cluster.stop().await
+        });
+    }
 }

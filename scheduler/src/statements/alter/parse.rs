@@ -149,7 +149,6 @@ impl Action {
 
     fn of_constraint(constraint: TableConstraint, not_valid: bool) -> Result<Self> {
         let action = match constraint {
-            // No foreign key is validated.
             TableConstraint::ForeignKey(key) => return Ok(Self::AddForeignKey { key: Box::new(key), not_valid }),
             TableConstraint::PrimaryKey(key) => {
                 let columns = plain_columns(&key.columns).ok_or_else(not_supported)?;
