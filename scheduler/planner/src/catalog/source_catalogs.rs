@@ -1,23 +1,30 @@
 //! `system.catalogs`: the tables of each entry of the spec's `catalogs`.
 use ancho_common::redact::urls_in;
 use ancho_control::state::{
-    ClusterState,
+    Access, ClusterState, TableName,
     source_catalogs::{SourceCatalog, TableStatus},
 };
 
-use super::arrays::{Columns, numbers, optional_texts};
+use super::{
+    arrays::{Columns, numbers, optional_texts},
+    guard::shown_cause,
+};
 
 /// A catalog has a row of its own while it has an error or no table.
 type Row<'a> = (&'a SourceCatalog, Option<TableStatus<'a>>);
 
 /// The columns of the table, with their names.
-pub(super) fn columns(state: &ClusterState) -> Columns {
+pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
     let mut all: Vec<Row<'_>> = Vec::new();
     for catalog in state.source_catalogs().values() {
         if catalog.error.is_some() || catalog.tables.is_empty() {
             all.push((catalog.as_ref(), None));
         }
-        all.extend(catalog.table_statuses(state).into_iter().map(|table| (catalog.as_ref(), Some(table))));
+        for mut table in catalog.table_statuses(state) {
+            let name = TableName::of_dataset(&table.entry.dataset);
+            table.problem = table.problem.map(|cause| shown_cause((state, access), &name, &cause).to_owned());
+            all.push((catalog.as_ref(), Some(table)));
+        }
     }
     let text = |of: &dyn Fn(&Row<'_>) -> Option<String>| optional_texts(&all, |row| of(row).map(urls_in));
     vec![

@@ -8,7 +8,7 @@ use ancho_common::{partition::Partitioner, redact::urls_in, spec::settings::keep
 use ancho_control::{
     placement::zones,
     sessions,
-    state::{Access, ClusterState, Executor, Liveness, Partition, Privilege, Written},
+    state::{Access, ClusterState, Executor, Liveness, Partition, Privilege, TableName, Written},
 };
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
@@ -100,14 +100,14 @@ pub fn schema(name: &str, state: &ClusterState) -> Result<SchemaRef> {
 fn columns(name: &str, state: &ClusterState, running: &RunningLoads, access: &Access) -> Result<Option<Columns>> {
     Ok(Some(match name {
         "api_keys" => super::users::api_keys(state),
-        super::change_streams::NAME => super::change_streams::columns(state),
-        "catalogs" => super::source_catalogs::columns(state),
+        super::change_streams::NAME => super::change_streams::columns(state, access),
+        "catalogs" => super::source_catalogs::columns(state, access),
         "comments" => super::comments::columns(state),
         "dropped_tables" => super::dropped::columns(state),
         "executors" => executors(state),
         "grants" => super::grants::columns(state),
         "leases" => leases(state),
-        LOADS => loads(&running.list()),
+        LOADS => loads(state, running.list(), access),
         "moves" => moves(state),
         "partitions" => partitions(state, access)?,
         "refreshes" => super::refreshes::columns(state, access),
@@ -118,7 +118,7 @@ fn columns(name: &str, state: &ClusterState, running: &RunningLoads, access: &Ac
         "users" => super::users::users(state),
         "versions" => versions(state),
         workload_classes::NAME => workload_classes::columns(state),
-        "write_back" => super::write_back::datasets(state),
+        "write_back" => super::write_back::datasets(state, access),
         "writes" => writes(state),
         _ => return Ok(None),
     }))
@@ -223,7 +223,9 @@ fn tables(state: &ClusterState) -> Columns {
     ]
 }
 
-fn loads(all: &[LoadStatus]) -> Columns {
+fn loads(state: &ClusterState, mut all: Vec<LoadStatus>, access: &Access) -> Columns {
+    all.retain(|load| !state.hides_part(access, &TableName::of_dataset(&load.table)));
+    let all = &all;
     vec![
         ("table_name", texts(all, |load| &load.table)),
         ("phase", texts(all, |load| load.phase)),

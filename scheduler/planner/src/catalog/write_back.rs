@@ -1,17 +1,25 @@
 //! `system.write_back` and `system.rejected_writes`: the writes that wait for their sources, and what holds them up.
 use ancho_common::spec::Writes;
-use ancho_control::state::{ClusterState, DeliveryReport, Table};
+use ancho_control::state::{Access, ClusterState, DeliveryReport, Table};
 
-use super::arrays::{Columns, numbers, optional_texts, texts};
+use super::{
+    arrays::{Columns, numbers, optional_texts, texts},
+    guard::shown_cause,
+};
 
 /// One row for each dataset with write-back.
-pub(super) fn datasets(state: &ClusterState) -> Columns {
+pub(super) fn datasets(state: &ClusterState, access: &Access) -> Columns {
     let all = reports(state);
     vec![
         ("table_name", texts(&all, |(table, _)| table.name.to_string())),
         ("pending_writes", numbers(&all, |(table, _)| state.pending_writes(table.id))),
         ("rejected_keys", numbers(&all, |(_, report)| report.rejected_keys)),
-        ("error_message", optional_texts(&all, |(_, report)| report.error.as_deref())),
+        (
+            "error_message",
+            optional_texts(&all, |(table, report)| {
+                Some(shown_cause((state, access), &table.name, report.error.as_deref()?).to_owned())
+            }),
+        ),
     ]
 }
 
