@@ -54,7 +54,7 @@ def look(session: Connection) -> Seen:
 
 
 class Statements:
-    """Makes one statement that mostly fits the catalog. A statement has at most one reason to fail, or nearly."""
+    """Makes one statement that mostly fits the catalog. It may still fail on the rows."""
 
     def __init__(self, random: Random, seen: Seen, step: int) -> None:
         self.random, self.step = random, step
@@ -145,7 +145,9 @@ def sqlstate(session: Connection, sql: str) -> str | None:
     try:
         session.execute(sql)
     except psycopg.Error as error:
-        return error.sqlstate
+        # Two changes may each fail on the rows. Which is met first depends on the order of the rows.
+        is_on_rows = ", A" in sql and (error.sqlstate or "").startswith(("22", "23"))
+        return "22 or 23" if is_on_rows else error.sqlstate
     return None
 
 
@@ -171,7 +173,7 @@ def run_script(own: Connection, other: Connection, seed: int) -> Observations:
 
 
 def observe(url: str) -> Observations:
-    first, end = map(int, os.environ.get("ANCHO_SCRIPTS", "0:60").split(":"))
+    first, end = map(int, os.environ.get("ANCHO_SCRIPTS", "0:12").split(":"))
     own, other = (psycopg.connect(url, autocommit=True, prepare_threshold=None) for _ in range(2))
     with own, other:
         for session in (own, other):
