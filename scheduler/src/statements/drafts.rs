@@ -49,7 +49,7 @@ impl StatementContext {
             if is_ready {
                 return Ok(());
             }
-            self.copy_table(table, Rewrite::of(table)?, &caller.unnamed().returning(None)).await
+            self.copy_table(table, Rewrite::of(table), &caller.unnamed().returning(None)).await
         })
     }
 

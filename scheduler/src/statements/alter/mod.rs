@@ -240,14 +240,12 @@ impl AlterTable {
         for (id, name) in &plan.dropped_foreign_keys {
             engine.defer(Step::ForeignKey { table: *id, name: name.clone(), key: None }).await?;
         }
-        let later = plan.later.clone();
-        if plan.copies() {
-            let rewrite = plan.into_rewrite();
-            engine.copy_table(table, rewrite, caller).await?;
+        if plan.copies {
+            engine.copy_table(table, plan.rewrite, caller).await?;
         } else if let Some(command) = plan.command(&state)? {
             engine.define(command, caller).boxed().await?;
         }
-        for action in &later {
+        for action in &plan.later {
             run_action(engine, &table.name, action, caller).boxed().await?;
         }
         Ok(0)

@@ -59,7 +59,7 @@ impl Plan {
         column: &NewColumn,
         working: &str,
     ) -> Result<FirstStep> {
-        let mut plan = Self::new(table)?;
+        let mut plan = Self::new(table);
         let fills = plan.define_column(session, state, column).boxed().await?;
         check_served(state, table)?;
         plan.declare_not_null(session, state).boxed().await?;

@@ -13,6 +13,7 @@ use ancho_common::{
     table_options::TableOptions,
 };
 use ancho_control::state::{ClusterState, Command, GenerationChange, KEY_NAME, Table, alter::keeps_values};
+use ancho_planner::catalog::aggregates::check_filters;
 use arrow::datatypes::Field;
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::DropBehavior};
 use futures::{FutureExt, future::BoxFuture};
@@ -54,10 +55,10 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub(super) fn new(table: &Table) -> Result<Self> {
-        Ok(Self {
+    pub(super) fn new(table: &Table) -> Self {
+        Self {
             former: table.clone(),
-            rewrite: Rewrite::of(table)?,
+            rewrite: Rewrite::of(table),
             commands: Vec::new(),
             copies: false,
             not_null: Vec::new(),
@@ -65,7 +66,7 @@ impl Plan {
             later: Vec::new(),
             adds_columns: false,
             keeps_dropped: false,
-        })
+        }
     }
 
     pub(super) fn of<'a>(
@@ -75,7 +76,7 @@ impl Plan {
         actions: &'a [Action],
     ) -> BoxFuture<'a, Result<Self>> {
         Box::pin(async move {
-            let mut plan = Self::new(table)?;
+            let mut plan = Self::new(table);
             plan.adds_columns = actions.iter().any(|action| matches!(action, Action::AddColumn(_)));
             for action in actions {
                 plan.add(session, state, action).boxed().await?;
@@ -84,6 +85,9 @@ impl Plan {
                 plan.change(state, ColumnChange::Drop { name: DROPPED.to_owned() })?;
             }
             plan.declare_not_null(session, state).boxed().await?;
+            if plan.copies {
+                check_filters(session, &plan.table().schema.0, &plan.table().params)?;
+            }
             if !plan.rewrite.parts.is_empty() {
                 check_served(state, table)?;
             }
@@ -96,16 +100,8 @@ impl Plan {
         &self.rewrite.table
     }
 
-    pub(super) fn copies(&self) -> bool {
-        self.copies
-    }
-
     pub(super) fn is_one_command(&self) -> bool {
         !self.copies && self.dropped_foreign_keys.is_empty() && self.later.is_empty()
-    }
-
-    pub(super) fn into_rewrite(self) -> Rewrite {
-        self.rewrite
     }
 
     /// The command for a plan without a copy; nothing if the table is as it is wanted.

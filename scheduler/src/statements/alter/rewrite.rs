@@ -10,7 +10,7 @@ use ancho_common::{
     partition::PartitionSpec,
     table_options::{INDEXES, index_list},
 };
-use ancho_control::state::{Command, ConstraintChange, Constraints, Schema, Table};
+use ancho_control::state::{Command, ConstraintChange, Schema, Table};
 use arrow::datatypes::{Field, Schema as ArrowSchema};
 use datafusion::{logical_expr::sqlparser::ast::Expr, scalar::ScalarValue};
 
@@ -44,15 +44,15 @@ pub(crate) struct Rewrite {
 
 impl Rewrite {
     /// The table as it is.
-    pub(crate) fn of(table: &Table) -> Result<Self> {
-        Ok(Self {
+    pub(crate) fn of(table: &Table) -> Self {
+        Self {
             table: table.clone(),
             values: table.schema.0.fields().iter().map(|field| Value::Stored(field.name().clone())).collect(),
             parts: Vec::new(),
             changes_indexes: false,
             restarts: BTreeMap::new(),
             unverified: BTreeSet::new(),
-        })
+        }
     }
 
     /// Computes a column from the former row. The result is converted as by `INSERT`.
@@ -144,7 +144,8 @@ impl Rewrite {
         let columns = || self.table.schema.0.fields().iter().map(|field| field.name()).zip(&self.values);
         let value_of = |column: &String| columns().find(|(name, _)| *name == column).map(|(_, value)| value);
         let changes = |column: &String| !matches!(value_of(column), Some(Value::Stored(_)));
-        let mut rules = Constraints { named: self.table.constraints()?.named, ..Constraints::default() };
+        let mut rules = self.table.constraints()?;
+        rules.defaults.retain(|column, _| value_of(column).is_none());
         rules.named.retain(|_, constraint| constraint.validated && constraint.columns.iter().any(changes));
         for (name, value) in columns() {
             if let Value::Filled(Some(sql)) = value {

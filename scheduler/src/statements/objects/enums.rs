@@ -179,7 +179,7 @@ impl Run<'_> {
                 self.engine.edit_definition(&table.name, &in_defaults, self.caller).await?;
             }
             let table = existing(&*self.engine.state().await?, &table.name)?;
-            let mut rewrite = Rewrite::of(&table)?;
+            let mut rewrite = Rewrite::of(&table);
             for column in columns {
                 let name = quoted_identifier(column);
                 let value = match table.schema.0.field_with_name(column)?.data_type().is_nested() {
