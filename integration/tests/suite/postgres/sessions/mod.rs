@@ -14,16 +14,6 @@ use super::{
 };
 
 const LIMIT: Duration = Duration::from_secs(30);
-const MODES: [&str; 8] = [
-    "ACCESS SHARE",
-    "ROW SHARE",
-    "ROW EXCLUSIVE",
-    "SHARE UPDATE EXCLUSIVE",
-    "SHARE",
-    "SHARE ROW EXCLUSIVE",
-    "EXCLUSIVE",
-    "ACCESS EXCLUSIVE",
-];
 
 /// Starts a query. Its answer is its rows or its SQLSTATE.
 fn start(client: &Arc<Client>, sql: &str) -> JoinHandle<String> {
@@ -75,31 +65,25 @@ async fn play(script: &str, clients: Vec<Client>) -> Result<Vec<String>> {
     Ok(answers)
 }
 
+/// Plays a script on three schedulers and on PostgreSQL.
+async fn compare_sessions(script: &str) -> Result<()> {
+    let _turn = turns::shared().await?;
+    let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().schedulers(3).start(), Postgres::start())?;
+    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    for url in cluster.postgres_urls().iter().cycle().take(4) {
+        ours.push(connect(url).await?);
+        theirs.push(postgres.connect().await?);
+    }
+    let (found, wanted) = tokio::try_join!(play(script, ours), play(script, theirs))?;
+    let different = found.iter().zip(&wanted).filter(|(found, wanted)| found != wanted);
+    let differences: Vec<_> = different.map(|(found, wanted)| format!("{found}\n  PostgreSQL: {wanted}")).collect();
+    ensure!(differences.is_empty(), "{}", differences.join("\n"));
+    cluster.stop().await
+}
+
 #[test]
 fn locks_across_schedulers_give_the_answers_of_postgresql() {
-    run(async {
-        let mut script = vec!["a CREATE TABLE m (k INT)".to_owned()];
-        for held in MODES {
-            script.push(format!("a BEGIN; LOCK m IN {held} MODE"));
-            for wanted in MODES {
-                script.extend([format!("b BEGIN; LOCK m IN {wanted} MODE NOWAIT"), "b ROLLBACK".to_owned()]);
-            }
-            script.push("a COMMIT".to_owned());
-        }
-        let script = format!("{}\n{}", script.join("\n"), include_str!("locks.txt"));
-        let _turn = turns::shared().await?;
-        let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().schedulers(3).start(), Postgres::start())?;
-        let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-        for url in cluster.postgres_urls().iter().cycle().take(4) {
-            ours.push(connect(url).await?);
-            theirs.push(postgres.connect().await?);
-        }
-        let (found, wanted) = tokio::try_join!(play(&script, ours), play(&script, theirs))?;
-        let different = found.iter().zip(&wanted).filter(|(found, wanted)| found != wanted);
-        let differences: Vec<_> = different.map(|(found, wanted)| format!("{found}\n  PostgreSQL: {wanted}")).collect();
-        ensure!(differences.is_empty(), "{}", differences.join("\n"));
-        cluster.stop().await
-    });
+    run(compare_sessions(include_str!("locks.txt")));
 }
 
 #[test]
@@ -205,6 +189,30 @@ mod full {
     use ancho_integration::{cluster::processes::ProcessBuilder, ports::free_port};
 
     use super::*;
+
+    const MODES: [&str; 8] = [
+        "ACCESS SHARE",
+        "ROW SHARE",
+        "ROW EXCLUSIVE",
+        "SHARE UPDATE EXCLUSIVE",
+        "SHARE",
+        "SHARE ROW EXCLUSIVE",
+        "EXCLUSIVE",
+        "ACCESS EXCLUSIVE",
+    ];
+
+    #[test]
+    fn all_modes_conflict_as_in_postgresql() {
+        let mut script = vec!["a CREATE TABLE m (k INT)".to_owned()];
+        for held in MODES {
+            script.push(format!("a BEGIN; LOCK m IN {held} MODE"));
+            for wanted in MODES {
+                script.extend([format!("b BEGIN; LOCK m IN {wanted} MODE NOWAIT"), "b ROLLBACK".to_owned()]);
+            }
+            script.push("a COMMIT".to_owned());
+        }
+        run(async move { compare_sessions(&script.join("\n")).await });
+    }
 
     #[test]
     fn a_scheduler_that_is_killed_or_paused_loses_its_locks() {

@@ -30,7 +30,10 @@ pub(crate) fn place_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
     let placed = plan.transform_plans_up(|node| {
         let changed = match &node {
             LogicalPlan::Sort(sort) => after_sort(sort)?,
-            LogicalPlan::SubqueryAlias(alias) => kept(alias)?,
+            LogicalPlan::SubqueryAlias(alias) => {
+                let aliased = kept(&alias.input)?.map(|input| SubqueryAlias::try_new(input, alias.alias.clone()));
+                aliased.transpose()?.map(LogicalPlan::SubqueryAlias)
+            }
             _ => None,
         };
         Ok(changed.map_or(Transformed::no(node), Transformed::yes))
@@ -85,11 +88,18 @@ fn after_sort(sort: &Sort) -> Result<Option<LogicalPlan>> {
 
 /// Keeps the optimizer from removing the calls in a subquery of `FROM` whose results nothing uses, as in
 /// `SELECT 1 FROM pg_advisory_lock(1)`: a filter that passes every row reads them.
-fn kept(alias: &SubqueryAlias) -> Result<Option<LogicalPlan>> {
-    let (results, mut input) = (results(&alias.input), Arc::clone(&alias.input));
-    if results.is_empty() {
-        return Ok(None);
-    }
+fn kept(plan: &Arc<LogicalPlan>) -> Result<Option<Arc<LogicalPlan>>> {
+    let LogicalPlan::Projection(projection) = plan.as_ref() else { return Ok(None) };
+    let results = results(plan);
+    // The binder may have added a projection that renames the columns.
+    let mut input = match kept(&projection.input)? {
+        Some(below) => {
+            let (columns, schema) = (projection.expr.clone(), Arc::clone(&projection.schema));
+            Arc::new(LogicalPlan::Projection(Projection::try_new_with_schema(columns, below, schema)?))
+        }
+        None if results.is_empty() => return Ok(None),
+        None => Arc::clone(plan),
+    };
     for result in results {
         let pass: Body = Box::new(|_, rows| {
             let all: ArrayRef = Arc::new(BooleanArray::from(vec![true; rows]));
@@ -98,5 +108,5 @@ fn kept(alias: &SubqueryAlias) -> Result<Option<LogicalPlan>> {
         let predicate = function(&KEEP, pass).call(vec![Expr::Column(result)]);
         input = Arc::new(LogicalPlan::Filter(Filter::try_new(predicate, input)?));
     }
-    Ok(Some(LogicalPlan::SubqueryAlias(SubqueryAlias::try_new(input, alias.alias.clone())?)))
+    Ok(Some(input))
 }
