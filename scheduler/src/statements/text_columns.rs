@@ -57,7 +57,17 @@ pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) 
         (None, true) => Declared::from_sql(written)?.map(MarkedType::Declared),
         (None, false) => None,
     };
-    with_type(session, field, own.or(Precision::from_sql(written).map(MarkedType::Rounded)))
+    let precision = Precision::from_sql(written).or_else(|| written_microseconds(session, &field, written));
+    with_type(session, field, own.or(precision.map(MarkedType::Rounded)))
+}
+
+/// PostgreSQL's catalog tells `TIMESTAMP(6)` from `TIMESTAMP`, although they hold the same values.
+fn written_microseconds(session: &SessionState, field: &Field, written: &SqlType) -> Option<Precision> {
+    let topology = session.config().get_extension::<Topology>()?;
+    let is_kept = matches!(written, SqlType::Timestamp(Some(6), _))
+        && SqlDialect::of(session.config()).is_postgresql()
+        && topology.state.require(ClusterVersion::V4, "a column's precision").is_ok();
+    Precision::new(6, field.data_type()).filter(|_| is_kept)
 }
 
 fn with_type(session: &SessionState, field: Field, own: Option<MarkedType>) -> Result<Field> {

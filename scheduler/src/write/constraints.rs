@@ -280,8 +280,9 @@ fn unique_violation(table: &str, name: &str, columns: &[String], rows: &RecordBa
         value.unwrap_or_default().chars().take(SHOWN_CHARS).collect::<String>()
     };
     let values: Vec<String> = columns.iter().map(shown).collect();
+    // ORMs find the name by PostgreSQL's words and quotes around it.
     Error::invalid(format!(
-        "duplicate value ({}) = ({}) violates unique constraint {name} of table {table}",
+        "duplicate value ({}) = ({}) violates unique constraint \"{name}\" of table {table}",
         columns.join(", "),
         values.join(", ")
     ))

@@ -13,3 +13,9 @@ SELECT * FROM t ORDER BY a, b
 CREATE FUNCTION two(int, text[]) RETURNS int RETURN 2
 CREATE FUNCTION nothing_given() RETURNS int RETURN 0
 SELECT proname, oidvectortypes(proargtypes) FROM pg_proc WHERE proname IN ('two', 'nothing_given') ORDER BY 1
+-- Hibernate's type for an instant.
+CREATE TABLE times (k INT PRIMARY KEY, a TIMESTAMP(6) WITH TIME ZONE, b TIMESTAMP(6), c TIMESTAMP)
+INSERT INTO times VALUES (1, '2024-01-02 03:04:05.678901+00', 'infinity', '2024-01-02')
+ALTER TABLE times ALTER k TYPE TEXT USING k::text
+SELECT format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 'times'::regclass AND attnum > 0 ORDER BY attnum
+SELECT a, b FROM times UNION ALL SELECT a, c FROM times ORDER BY 2
