@@ -41,6 +41,9 @@ const RELEASE_WAIT: Duration = Duration::from_secs(2);
 /// What a lock is on, and in which mode.
 pub(crate) type Wanted = (LockTarget, LockMode);
 
+/// The locks that last until their session releases them, and how often it has taken each.
+type Kept = HashMap<Wanted, (Arc<Grant>, u64)>;
+
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Wait {
     Never,
@@ -53,8 +56,8 @@ pub(crate) struct Locks {
     node: RaftNode,
     /// No grant may be dropped while this is locked.
     requests: Mutex<Requests>,
-    /// The locks that last until their session releases them, and how often it has taken each.
-    kept: Mutex<HashMap<Uuid, HashMap<Wanted, (Arc<Grant>, u64)>>>,
+    /// By session.
+    kept: Mutex<HashMap<Uuid, Kept>>,
     waiters: Semaphore,
     dropped: Notify,
 }

@@ -302,6 +302,7 @@ impl ClusterState {
 
     /// These tables, and those that their loads replace.
     #[doc(hidden)]
+    #[must_use]
     pub fn with_replaced(&self, tables: impl IntoIterator<Item = TableId>) -> Vec<TableId> {
         let replaced = |table: TableId| self.tables.get(&table)?.load?.replaces;
         tables.into_iter().flat_map(|table| [Some(table), replaced(table)]).flatten().collect()

@@ -8,7 +8,7 @@ use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray, StringArray},
     datatypes::{DataType, Int32Type, Int64Type},
 };
-use futures::{FutureExt, future::BoxFuture};
+use futures::future::BoxFuture;
 
 use super::{Scope, Taken};
 use crate::statements::effects::{Call, Effect};
@@ -85,18 +85,20 @@ fn lock(call: Call) -> BoxFuture<'static, Result<ArrayRef>> {
 }
 
 fn unlock(call: Call) -> BoxFuture<'static, Result<ArrayRef>> {
-    let (statement, mode) = (&call.statement, mode(&call));
-    let session = statement.lock_owner();
-    let results = (0..call.rows).map(|row| {
-        let wanted = (target(&call, row)?, mode);
-        let was_held = session.as_ref().is_some_and(|session| statement.locks.unlock(session, wanted));
-        if !was_held {
-            statement.request.notices.warn("the session does not hold this advisory lock");
-        }
-        Some(was_held)
-    });
-    let values: ArrayRef = Arc::new(results.collect::<BooleanArray>());
-    std::future::ready(Ok(values)).boxed()
+    Box::pin(async move {
+        let (statement, mode) = (&call.statement, mode(&call));
+        let session = statement.lock_owner();
+        let results = (0..call.rows).map(|row| {
+            let wanted = (target(&call, row)?, mode);
+            let was_held = session.as_ref().is_some_and(|session| statement.locks.unlock(session, wanted));
+            if !was_held {
+                statement.request.notices.warn("the session does not hold this advisory lock");
+            }
+            Some(was_held)
+        });
+        let values: ArrayRef = Arc::new(results.collect::<BooleanArray>());
+        Ok(values)
+    })
 }
 
 fn unlock_all(call: Call) -> BoxFuture<'static, Result<ArrayRef>> {

@@ -248,9 +248,7 @@ fn read_wholly(table: &Table) -> ReadVersions {
 
 /// These tables, and those that their loads replace.
 fn with_replaced(writer: &Writer, written: &BTreeSet<TableId>) -> BTreeSet<TableId> {
-    let state = writer.node.state();
-    let replaced = written.iter().filter_map(|table| state.tables.get(table)?.load?.replaces);
-    replaced.chain(written.iter().copied()).collect()
+    writer.node.state().with_replaced(written.iter().copied()).into_iter().collect()
 }
 
 /// The call's table, if its rows have changed.

@@ -51,5 +51,5 @@ pub(super) fn hash(text: &str, seed: i64) -> i64 {
     let [first, second, third] = words(rest);
     state.add([first, second, third << 8]);
     state.finish();
-    (u64::from(state.0[1]) << 32 | u64::from(state.0[2])).cast_signed()
+    ((u64::from(state.0[1]) << 32) | u64::from(state.0[2])).cast_signed()
 }
