@@ -139,6 +139,8 @@ fn a_sequence_needs_its_privileges() {
             ("RESET ROLE; DROP SEQUENCE r; CREATE SEQUENCE r; ALTER TYPE e OWNER TO ann; SET ROLE ann", "00000"),
             ("SELECT nextval('r')", "42501"),
             ("ALTER TYPE e ADD VALUE 'b'", "00000"),
+            ("CREATE MATERIALIZED VIEW own.m AS SELECT setval('public.r', 9)", "42501"),
+            ("RESET ROLE", "00000"),
             ("CREATE MATERIALIZED VIEW own.m AS SELECT setval('public.r', 9)", "0A000"),
         ] {
             expect_state(&client, sql, state).await?;
