@@ -10,7 +10,7 @@ use ancho_common::{
     spec::results_cache::ResultsCacheOptions,
     tree::{PlanTree, Tree},
 };
-use ancho_control::state::{ClusterState, Table, View, functions::FunctionsVersion};
+use ancho_control::state::{AccessVersion, ClusterState, Table, View, functions::FunctionsVersion};
 use ancho_frontend::{request::RequestContext, service::QueryStream, split::encoded_bytes};
 use ancho_planner::reuse::ReusablePlan;
 use arrow::{
@@ -104,19 +104,22 @@ struct Inputs {
     tables: Vec<Weak<Table>>,
     views: Vec<Weak<View>>,
     functions: FunctionsVersion,
+    /// Policies and grants, if the query reads a protected table.
+    access: Option<AccessVersion>,
 }
 
 impl Inputs {
     fn of(plan: &ReusablePlan, state: &ClusterState) -> Option<Self> {
         let views = state.views_below(plan.named()).ok()?.iter().map(Arc::downgrade).collect();
         let tables = plan.basis().tables(state).into_iter().map(Arc::downgrade).collect();
-        Some(Self { tables, views, functions: state.functions_version() })
+        Some(Self { tables, views, functions: state.functions_version(), access: plan.basis().access().cloned() })
     }
 
     fn are(&self, other: &Self) -> bool {
         self.tables.iter().map(Weak::as_ptr).eq(other.tables.iter().map(Weak::as_ptr))
             && self.views.iter().map(Weak::as_ptr).eq(other.views.iter().map(Weak::as_ptr))
             && self.functions == other.functions
+            && self.access == other.access
     }
 }
 

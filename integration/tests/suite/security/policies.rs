@@ -170,6 +170,9 @@ fn clusters_that_differ_in_hidden_rows_and_columns_answer_alike() {
             ensure!(found.iter().any(|answer| answer == expected), "{expected}\n{}", found.join("\n"));
         }
         ensure!(column(&many.server.admin()?, "SELECT count(*) FROM t").await? == ["502"]);
+        let ann = many.server.client()?.with_token(&many.keys[0].1);
+        many.server.admin()?.update("ALTER POLICY own ON loaded USING (FALSE)").await?;
+        ensure!(column(&ann, "SELECT * FROM loaded ORDER BY tenant").await?.is_empty());
         few.server.stop().await;
         many.server.stop().await;
         Ok(())

@@ -116,6 +116,11 @@ impl Basis {
         self.access.as_ref() == Some(&state.access_version())
     }
 
+    /// The policies, roles and grants that the plan was made with, if it depends on them.
+    pub fn access(&self) -> Option<&AccessVersion> {
+        self.access.as_ref()
+    }
+
     /// As [`tables`](Self::tables), without those that only policies read.
     pub fn own_tables<'a>(&self, state: &'a ClusterState) -> Vec<&'a Arc<Table>> {
         self.tables[..self.own_tables].iter().filter_map(|table| state.tables.get(&table.id)).collect()
