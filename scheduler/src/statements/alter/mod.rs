@@ -228,11 +228,16 @@ impl AlterTable {
 
     /// Runs it as a part of a transaction.
     async fn run_steps(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
-        let state = engine.state().await?;
-        let Some(table) = self.table(&state)? else { return Ok(0) };
-        let attempt = engine.announcing(&state)?;
-        let plan = Plan::of(attempt.session(), &state, table, &self.actions).await?;
-        drop(attempt);
+        // As outside a transaction, it waits for owners that do not serve yet.
+        let planned = Box::pin(engine.attempts(|state, _| async move {
+            let Some(table) = self.table(&state)?.cloned() else { return Ok(None) };
+            let attempt = Box::new(engine.announcing(&state)?);
+            let plan = Plan::of(attempt.session(), &state, &table, &self.actions).await?;
+            Ok(Some(Box::new((state, table, plan))))
+        }));
+        let Some(planned) = planned.await? else { return Ok(0) };
+        let (state, table, plan) = *planned;
+        let table = &table;
         if policies::check(&state, &table.name, &self.actions)? {
             policies::drop_dependents(engine, (&table.name, &self.actions), caller).boxed().await?;
         }
