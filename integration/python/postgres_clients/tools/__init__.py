@@ -68,6 +68,8 @@ def java(source: str, artifacts: list[str], url: str) -> Observations:
     at = urlsplit(url)
     jdbc_url = f"jdbc:postgresql://{at.hostname}:{at.port}{at.path}?user={at.username}"
     options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", maven.class_path(JDBC_DRIVER, *artifacts)]
+    # In place of DNS, which Liquibase would ask for the machine's name.
+    options.append(f"-Djdk.net.hosts.file={HERE / 'hosts'}")
     yield from program(["java", *options, str(HERE / source), jdbc_url, str(HERE)], url)
 
 
