@@ -109,10 +109,10 @@ struct Inputs {
 }
 
 impl Inputs {
-    fn of(plan: &ReusablePlan, state: &ClusterState) -> Option<Self> {
-        let views = state.views_below(plan.named()).ok()?.iter().map(Arc::downgrade).collect();
+    fn of(plan: &ReusablePlan, state: &ClusterState) -> Self {
+        let views = plan.basis().views().iter().map(Arc::downgrade).collect();
         let tables = plan.basis().tables(state).into_iter().map(Arc::downgrade).collect();
-        Some(Self { tables, views, functions: state.functions_version(), access: plan.basis().access().cloned() })
+        Self { tables, views, functions: state.functions_version(), access: plan.basis().access().cloned() }
     }
 
     fn are(&self, other: &Self) -> bool {
@@ -154,7 +154,7 @@ impl Store {
             counter!(REQUESTS, "status" => status.to_ascii_lowercase()).increment(1);
         };
         let query = query.filter(|(_, plan)| is_immutable(plan.plan()));
-        let Some((key, inputs)) = query.and_then(|(key, plan)| Some((key, Inputs::of(plan, state)?))) else {
+        let Some((key, inputs)) = query.map(|(key, plan)| (key, Inputs::of(plan, state))) else {
             report("BYPASS");
             return Lookup::Run(None);
         };

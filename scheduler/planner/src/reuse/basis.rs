@@ -116,6 +116,11 @@ impl Basis {
         self.access.as_ref() == Some(&state.access_version())
     }
 
+    /// The views that the statement reads, also through other views and policies.
+    pub fn views(&self) -> &[Arc<View>] {
+        &self.views
+    }
+
     /// The policies, roles and grants that the plan was made with, if it depends on them.
     pub fn access(&self) -> Option<&AccessVersion> {
         self.access.as_ref()
