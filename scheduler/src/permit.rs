@@ -61,13 +61,12 @@ pub(crate) enum Written {
     Named(Vec<String>),
 }
 
-/// The names by which a statement may read the table that it writes, in lower case.
+/// The names by which a statement may read the table that it writes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Mentions {
+    /// In lower case.
     pub(crate) names: BTreeSet<String>,
-    /// What stood before the first dot, which may be a struct column.
-    pub(crate) qualifiers: BTreeSet<String>,
-    /// The table's name and aliases, which stand for a whole row unless a column is called so.
+    /// Mentions of the table's name or alias. Each stands for a whole row, unless a column has exactly that name.
     pub(crate) rows: BTreeSet<String>,
     /// It has a wildcard.
     pub(crate) is_whole: bool,
@@ -106,10 +105,9 @@ impl Mentions {
     /// The columns of a table that they may mean.
     pub(crate) fn columns(&self, name: &TableName, state: &ClusterState) -> Vec<String> {
         let all = column_names(state, name);
-        let is_column = |word: &String| all.iter().any(|column| column.to_lowercase() == *word);
-        let is_whole = self.is_whole || self.rows.intersection(&self.names).any(|row| !is_column(row));
-        let is_named = |lower: String| self.names.contains(&lower) || self.qualifiers.contains(&lower);
-        all.iter().filter(|column| is_whole || is_named(column.to_lowercase())).cloned().collect()
+        let is_whole = self.is_whole || self.rows.iter().any(|row| !all.contains(row));
+        let is_named = |column: &String| self.names.contains(&column.to_lowercase()) || self.rows.contains(column);
+        all.into_iter().filter(|column| is_whole || is_named(column)).collect()
     }
 
     fn check(&self, name: &TableName, access: &Access, state: &ClusterState) -> Result<()> {

@@ -1,17 +1,18 @@
 //! The columns that a write sets in its table, and those that it reads from that table.
 //!
 //! Its plan scans whole rows, so this is read off the syntax tree. In doubt, a name counts as a column.
-use std::{fmt::Display, ops::ControlFlow};
+use std::ops::ControlFlow;
 
 use ancho_common::{
-    sql_text::{Token, significant},
+    dialect::folded,
     walk::{Walk, walk_expressions},
 };
 use ancho_control::state::TableName;
 use datafusion::logical_expr::sqlparser::ast::{
-    Assignment, AssignmentTarget, ConflictTarget, Expr, FromTable, Ident, Insert, MergeInsertExpr, MergeInsertKind,
-    ObjectName, OnConflictAction, OnInsert, OutputClause, Query, SelectItem, SetExpr, Statement as Sql, TableFactor,
-    Values,
+    Assignment, AssignmentTarget, ConflictTarget, Expr, FromTable, FunctionArg, FunctionArgExpr, FunctionArguments,
+    Ident, Insert, MergeInsertExpr, MergeInsertKind, ObjectName, ObjectNamePart, OnConflictAction, OnInsert, OutputClause,
+    PipeOperator, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Statement as Sql, TableFactor,
+    Values, Visitor,
 };
 
 use crate::permit::{Mentions, Written};
@@ -122,66 +123,126 @@ pub(super) fn read_by_change(change: &Sql, whole: &Sql, table: &TableName) -> Me
 }
 
 struct Reader {
+    /// The table's name and aliases, in lower case.
+    tables: Vec<String>,
     found: Mentions,
 }
 
 impl Reader {
     fn new(table: &TableName, aliases: impl Iterator<Item = String>) -> Self {
-        let rows = aliases.chain([table.table.to_lowercase()]).collect();
-        Self { found: Mentions { rows, ..Mentions::default() } }
+        Self { tables: aliases.chain([table.table.to_lowercase()]).collect(), found: Mentions::default() }
+    }
+
+    fn is_table(&self, name: &Ident) -> bool {
+        self.tables.contains(&lower(name))
     }
 
     fn add_names(&mut self, node: &impl Walk) {
         let _: ControlFlow<()> = walk_expressions(node, |expr| {
             match expr {
-                Expr::Identifier(name) => self.found.names.extend([lower(name)]),
-                Expr::CompoundIdentifier(parts) => self.add_path(parts),
+                Expr::Identifier(name) => self.add_path(&[name]),
+                Expr::CompoundIdentifier(parts) => self.add_path(&Vec::from_iter(parts)),
                 _ => {}
             }
             ControlFlow::Continue(())
         });
     }
 
-    /// The first part may be a struct column, a schema, another table or this one.
-    fn add_path(&mut self, parts: &[Ident]) {
-        let names: Vec<String> = parts.iter().map(lower).collect();
-        self.found.qualifiers.extend(names.first().cloned());
-        let after_table = names.windows(2).filter(|pair| self.found.rows.contains(&pair[0])).map(|pair| &pair[1]);
-        let whole_row = names.last().filter(|last| self.found.rows.contains(*last));
-        self.found.names.extend(after_table.chain(whole_row).cloned().collect::<Vec<_>>());
+    /// The first part may be a column, a schema, another table or this one.
+    fn add_path(&mut self, parts: &[&Ident]) {
+        self.found.names.extend(parts.first().copied().map(lower));
+        for pair in parts.windows(2) {
+            if self.is_table(pair[0]) {
+                self.found.names.insert(lower(pair[1]));
+            }
+        }
+        if let Some(last) = parts.last().filter(|last| self.is_table(last)) {
+            self.found.rows.insert(folded(last));
+        }
     }
 
     fn add_returned(&mut self, item: &SelectItem) {
         self.found.is_whole |= matches!(item, SelectItem::Wildcard(_));
+        self.add_item(item);
         self.add_wildcards(item);
     }
 
-    /// The walk over expressions does not reach `t.*` and `f(*)`, so they are found among the tokens.
-    fn add_wildcards(&mut self, node: &dyn Display) {
-        let text = node.to_string();
-        let tokens: Vec<_> = significant(&text).collect();
-        self.found.is_whole |= tokens.windows(3).any(|three| {
-            let [first, second, third] = three else { return false };
-            let name = || first.text.trim_matches(['"', '`']).replace("\"\"", "\"").to_lowercase();
-            let is_star = third.text.starts_with('*');
-            (is_star && second.is(".") && (first.is(")") || self.found.rows.contains(&name())))
-                || (is_star
-                    && (second.is("(") || second.is(","))
-                    && !first.is("count")
-                    && !is_in_select(&tokens, third.start))
-                || (first.is("columns") && second.is("("))
-        });
+    fn add_wildcards(&mut self, node: &impl Walk) {
+        let _ = node.walk(self);
+    }
+
+    /// A bare `*` means the `FROM` of its own query.
+    fn add_item(&mut self, item: &SelectItem) {
+        match item {
+            SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => self.add_all_of(name),
+            SelectItem::QualifiedWildcard(..) => self.found.is_whole = true,
+            _ => {}
+        }
+    }
+
+    /// `name.*`.
+    fn add_all_of(&mut self, name: &ObjectName) {
+        let parts = Vec::from_iter(name.0.iter().filter_map(ObjectNamePart::as_ident));
+        self.found.is_whole |= parts.last().is_none_or(|last| self.is_table(last));
+        self.add_path(&parts);
+    }
+
+    fn add_arguments(&mut self, function: &ObjectName, arguments: &[FunctionArg]) {
+        for FunctionArg::Named { arg, .. } | FunctionArg::ExprNamed { arg, .. } | FunctionArg::Unnamed(arg) in arguments {
+            match arg {
+                FunctionArgExpr::Expr(_) => {}
+                FunctionArgExpr::QualifiedWildcard(name) => self.add_all_of(name),
+                FunctionArgExpr::Wildcard | FunctionArgExpr::WildcardWithOptions(_) => {
+                    let name = function.0.last().and_then(ObjectNamePart::as_ident);
+                    self.found.is_whole |= name.is_none_or(|name| lower(name) != "count");
+                }
+            }
+        }
     }
 }
 
-/// Whether the innermost parentheses around a position hold a query, whose `*` means its own `FROM`.
-fn is_in_select(tokens: &[Token<'_>], position: usize) -> bool {
-    let mut depth = 0;
-    for token in tokens.iter().rev().skip_while(|token| token.start >= position) {
-        depth += i32::from(token.is(")")) - i32::from(token.is("("));
-        if depth < 0 || (depth == 0 && token.is("select")) {
-            return depth == 0;
+/// Finds `t.*` and `f(*)`, which are mostly not expressions. Printed SQL would not do: it does not escape every quote.
+impl Visitor for Reader {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
+        for operator in &query.pipe_operators {
+            if let PipeOperator::Select { exprs } | PipeOperator::Extend { exprs } = operator {
+                for item in exprs {
+                    self.add_item(item);
+                }
+            }
         }
+        ControlFlow::Continue(())
     }
-    false
+
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
+        for item in &select.projection {
+            self.add_item(item);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
+        match table {
+            TableFactor::Table { name, args: Some(list), .. } => self.add_arguments(name, &list.args),
+            TableFactor::Function { name, args, .. } => self.add_arguments(name, args),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+        match expr {
+            Expr::Wildcard(_) => self.found.is_whole = true,
+            Expr::QualifiedWildcard(name, _) => self.add_all_of(name),
+            Expr::Function(call) => {
+                if let FunctionArguments::List(list) = &call.args {
+                    self.add_arguments(&call.name, &list.args);
+                }
+            }
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
 }

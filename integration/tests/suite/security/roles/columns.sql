@@ -10,6 +10,13 @@ GRANT SELECT (missing) ON p TO ann
 GRANT SELECT (id) ON missing TO ann
 GRANT SELECT (id) ON p TO missing
 ann> SELECT id, name FROM p ORDER BY id
+ann> UPDATE p AS "NAME" SET name = name RETURNING "NAME"
+ann> UPDATE p AS "a""" SET name = name RETURNING "a""".*
+ann> UPDATE p AS "`a" SET name = name RETURNING "`a".*
+ann> UPDATE p SET name = name RETURNING (SELECT d FROM (SELECT '\''', p.*, '\''') AS z (a, b, c, d))
+ann> UPDATE p SET name = name RETURNING to_json(p.*)
+ann> INSERT INTO p AS "NAME" (id, name) VALUES (1, 'x') ON CONFLICT (id) DO UPDATE SET name = 'ann' RETURNING "NAME"
+ann> UPDATE p AS name SET name = name WHERE id = (SELECT count(*) FROM (SELECT * FROM u) AS z) RETURNING name
 ann> SELECT name FROM p WHERE id = 1
 ann> SELECT count(*) FROM p
 ann> SELECT * FROM p
