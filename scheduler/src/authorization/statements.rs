@@ -300,11 +300,14 @@ fn of_create_table(create: &CreateTable) -> Result<Vec<Need>> {
 
 /// A body reads no table, so it needs nothing.
 fn of_function(statement: &FunctionStatement, state: &ClusterState) -> Vec<Need> {
-    let create = match statement {
-        FunctionStatement::Create { function, .. } => Some(Need::Create(function.name.clone())),
-        FunctionStatement::Drop { .. } => None,
-    };
-    create.into_iter().chain(statement.displaced(state).into_iter().map(Need::Function)).collect()
+    let mut needs = Vec::new();
+    if let FunctionStatement::Create { function, .. } = statement {
+        needs.push(Need::Create(function.name.clone()));
+        // A policy may still call a function that went with its schema or its owner.
+        needs.extend(Some(function.signature()).filter(|own| state.function(own).is_none()).map(Need::Function));
+    }
+    needs.extend(statement.displaced(state).into_iter().map(Need::Function));
+    needs
 }
 
 fn of_catalog(statement: &CatalogStatement) -> Result<Vec<Need>> {

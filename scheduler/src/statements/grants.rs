@@ -31,7 +31,7 @@ use super::roles::{
 };
 use crate::{
     context::StatementContext,
-    permit::{Need, built_in_role},
+    permit::{Need, access_of, built_in_role},
 };
 
 const OF_SEQUENCES: [Privilege; 3] = [Privilege::Select, Privilege::Update, Privilege::Usage];
@@ -199,6 +199,10 @@ impl GrantStatement {
             Granted::ReadFiles => {}
             Granted::Privileges(named, columns, objects) => {
                 let mut change = self.change(state, named.as_ref(), objects, users)?;
+                // A view without an owner reads every table, so only an admin may leave one behind.
+                if self.revoke && named.is_none() && access_of(request, state)?.has_role(Role::Admin) {
+                    change.privileges.insert(Privilege::Owner);
+                }
                 if !columns.is_empty() {
                     let Objects::Tables(tables) = objects else {
                         let text = "privileges on columns need the names of tables";
@@ -322,9 +326,6 @@ impl GrantStatement {
         if let Some(privilege) = named.and_then(|named| named.difference(&possible).next()) {
             return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name()))
                 .in_postgresql(Refinement::BadGrant));
-        }
-        if self.revoke {
-            possible.insert(Privilege::Owner);
         }
         let privileges = named.cloned().unwrap_or(possible);
         Ok(GrantChange { revoke: self.revoke, privileges, objects, users })

@@ -180,6 +180,105 @@ fn hidden_columns_are_not_listed_or_loaded() {
 }
 
 #[test]
+fn owners_cannot_borrow_the_privileges_of_others() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let admin = server.admin()?;
+        let setup = [
+            "CREATE TABLE t AS SELECT 'hidden' AS v",
+            "CREATE USER ann",
+            "CREATE USER wes ROLE write",
+            "GRANT CREATE ON SCHEMA public TO ann",
+            "GRANT SELECT ON t TO ann",
+        ];
+        all(&admin, &setup).await?;
+        let ann = server.client()?.with_token(&column(&admin, "CREATE API KEY of_ann FOR ann").await?[0]);
+        let wes = server.client()?.with_token(&column(&admin, "CREATE API KEY of_wes FOR wes").await?[0]);
+
+        // By giving up a view.
+        ann.update("CREATE VIEW kept AS SELECT v FROM t").await?;
+        admin.update("REVOKE SELECT ON t FROM ann").await?;
+        all(&ann, &["GRANT SELECT ON kept TO PUBLIC", "REVOKE ALL ON kept FROM ann"]).await?;
+        denied(&ann, "SELECT * FROM kept").await?;
+
+        // By a policy below a view.
+        let below = [
+            "CREATE TABLE own AS SELECT 'hidden' AS v",
+            "CREATE VIEW above AS SELECT v FROM own",
+            "ALTER TABLE own ENABLE ROW LEVEL SECURITY",
+            "ALTER TABLE own FORCE ROW LEVEL SECURITY",
+            "CREATE POLICY guess ON own USING (v IN (SELECT t.v FROM t))",
+        ];
+        all(&ann, &below).await?;
+        denied(&ann, "SELECT * FROM above").await?;
+        admin.update("GRANT SELECT ON t TO ann").await?;
+        ensure!(column(&ann, "SELECT * FROM above").await? == ["hidden"]);
+
+        // By replacing a materialized view that was handed over.
+        let protected = [
+            "CREATE SCHEMA rules",
+            "CREATE FUNCTION rules.shows(v TEXT) RETURNS BOOLEAN LANGUAGE SQL AS 'SELECT length(v) = 4'",
+            "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+            "CREATE POLICY only_short ON t USING (rules.shows(v))",
+            "CREATE MATERIALIZED VIEW m AS SELECT 'first' AS v",
+            "ALTER MATERIALIZED VIEW m OWNER TO admin",
+        ];
+        all(&admin, &protected).await?;
+        for sql in ["CREATE OR REPLACE MATERIALIZED VIEW m AS SELECT v FROM t", "REFRESH MATERIALIZED VIEW m"] {
+            wes.update(sql).await?;
+            ensure!(column(&wes, "SELECT v FROM m").await?.is_empty(), "{sql}");
+        }
+        all(&admin, &["ALTER MATERIALIZED VIEW m OWNER TO admin", "REFRESH MATERIALIZED VIEW m"]).await?;
+        ensure!(column(&wes, "SELECT v FROM m").await? == ["hidden"]);
+
+        // By giving a policy another function.
+        all(&wes, &["DROP SCHEMA rules CASCADE", "CREATE SCHEMA rules"]).await?;
+        denied(&wes, "CREATE FUNCTION rules.shows(v TEXT) RETURNS BOOLEAN LANGUAGE SQL AS 'SELECT true'").await?;
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
+fn undrop_brings_back_the_creator_and_the_column_grants_that_were_not_revoked() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let admin = server.admin()?;
+        all(&admin, &["ALTER SYSTEM SET undo_retention = '1h'", "CREATE USER wes ROLE write"]).await?;
+        let wes = server.client()?.with_token(&column(&admin, "CREATE API KEY of_wes FOR wes").await?[0]);
+        all(&wes, &["CREATE TABLE p AS SELECT 1 AS a, 2 AS b", "ALTER TABLE p ENABLE ROW LEVEL SECURITY"]).await?;
+        let changes = [
+            "CREATE ROLE ann",
+            "CREATE ROLE bob",
+            "CREATE ROLE cy",
+            "CREATE ROLE dee",
+            "GRANT SELECT (a, b), UPDATE (a) ON p TO ann, bob, cy, dee",
+            "DROP TABLE p",
+            "REVOKE UPDATE ON p FROM ann",
+            "REVOKE ALL ON ALL TABLES IN SCHEMA public FROM cy",
+            "DROP ROLE bob",
+            "CREATE ROLE bob",
+            "CREATE TABLE p (a INT, b INT)",
+            "REVOKE SELECT (b) ON p FROM ann, dee",
+            "ALTER ROLE dee RENAME TO eve",
+        ];
+        all(&admin, &changes).await?;
+        let listed = |kind: &str| {
+            format!("SELECT grantee || ' ' || privilege_type FROM system.grants WHERE object_type = '{kind}' ORDER BY 1")
+        };
+        let left = ["ann SELECT (a)", "eve SELECT (a)", "eve UPDATE (a)"];
+        ensure!(column(&admin, &listed("dropped table")).await? == left);
+        wes.update("UNDROP TABLE p AS back").await?;
+        ensure!(column(&admin, &listed("column")).await? == left);
+        ensure!(column(&wes, "SELECT a FROM back").await? == ["1"]);
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
 fn the_role_write_gives_no_lasting_rights() {
     run(async {
         let _turn = turns::shared().await?;
@@ -187,11 +286,13 @@ fn the_role_write_gives_no_lasting_rights() {
         let admin = server.admin()?;
         all(&admin, &["CREATE ROLE writers IN ROLE write", "CREATE USER wes IN ROLE writers"]).await?;
         let wes = server.client()?.with_token(&column(&admin, "CREATE API KEY of_wes FOR wes").await?[0]);
-        all(&wes, &["CREATE TABLE t AS SELECT 1 AS k", "ALTER TABLE t OWNER TO wes"]).await?;
+        all(&wes, &["CREATE TABLE t AS SELECT 1 AS k", "ALTER TABLE t OWNER TO wes", "REASSIGN OWNED BY wes TO wes"]).await?;
         ensure!(column(&admin, "SELECT tableowner FROM pg_catalog.pg_tables WHERE tablename = 't'").await? == ["wes"]);
         denied(&wes, "GRANT SELECT ON t TO PUBLIC").await?;
         admin.update("REVOKE writers FROM wes").await?;
         denied(&wes, "SELECT * FROM t").await?;
+        all(&admin, &["CREATE ROLE team ROLE wes", "GRANT CREATE ON SCHEMA public TO team"]).await?;
+        denied(&wes, "REASSIGN OWNED BY wes TO team").await?;
         ensure!(column(&wes, "SELECT current_user").await? == ["wes"]);
         admin.update("ALTER USER wes NOLOGIN").await?;
         ensure!(wes.query("SELECT 1").await.is_err_and(|failure| failure.kind() == ErrorKind::Unauthenticated));

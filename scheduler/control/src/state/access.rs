@@ -12,8 +12,10 @@ use super::{
     file_readers::EVERYONE,
     grants::{Grants, Privilege, Securable, UserGrants},
     owners::{NOBODY, Owned, Owners},
+    policies::{Judged, PolicyCommand},
     roles::no_role,
     users::Accounts,
+    views::View,
     written::Written,
 };
 
@@ -439,13 +441,30 @@ impl ClusterState {
             if name.is_temporary() {
                 owners.push(access.clone());
             }
-            for read in view.reads.iter().filter(|read| self.has_relation(read)) {
+            for read in self.read_through(view, access).into_iter().filter(|read| self.has_relation(read)) {
                 let checked = owners.iter().try_for_each(|owner| owner.require_any_column(Privilege::Select, read));
                 checked.map_err(|error| error.context(&format!("view {name} reads with its owner's privileges")))?;
                 pending.push(read.clone());
             }
         }
         Ok(())
+    }
+
+    /// The tables and views that a view names, and those that the policies for its owner lead to.
+    fn read_through<'a>(&'a self, view: &'a View, caller: &Access) -> BTreeSet<&'a TableName> {
+        let mut found = BTreeSet::from_iter(&view.reads);
+        if found.iter().all(|name| self.row_security(name).is_none()) {
+            return found;
+        }
+        let owner = self.view_access(&view.name).unwrap_or_else(|| caller.clone());
+        let mut open = Vec::from_iter(&view.reads);
+        while let Some(name) = open.pop() {
+            let Some(security) = self.restriction(&owner, name) else { continue };
+            for condition in security.conditions(&owner, PolicyCommand::Select, Judged::Stored).into_iter().flatten() {
+                open.extend(condition.reads().filter(|read| found.insert(*read)));
+            }
+        }
+        found
     }
 
     /// With whose rights a view reads. `None` for a temporary one, which reads with the caller's.

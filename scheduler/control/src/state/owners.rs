@@ -12,12 +12,13 @@ use ancho_core::{
     error::{Error, Refinement, Result},
     identity::{ADMIN, Role},
     release::ClusterVersion,
+    spec::query::{QueryOwner, StoredQuery},
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
     access::Access,
-    cluster::{ClusterState, TableName},
+    cluster::{ClusterState, Table, TableName},
     functions::{FunctionChange, Signature},
     grants::{GrantChange, Privilege, Securable},
     roles::no_role,
@@ -143,13 +144,6 @@ impl ClusterState {
         }
     }
 
-    /// The owner of a table or view, unless that is only its creator.
-    #[must_use]
-    pub fn assigned_owner(&self, name: &TableName) -> Option<&str> {
-        let recorded = self.accounts.owners.of(&Owned::Table(name.clone()));
-        recorded.filter(|owner| *owner == ADMIN).or_else(|| self.granted_owners(name).next())
-    }
-
     /// Everything that has a recorded owner or creator.
     #[must_use]
     pub fn all_owners(&self) -> BTreeMap<Owned, &str> {
@@ -190,6 +184,7 @@ impl ClusterState {
         match object {
             Owned::Table(name) => {
                 self.check_room_for(1)?;
+                self.set_query_owner(name, owner)?;
                 self.take_ownership(name);
                 self.accounts.owners.set(object, Some(owner).filter(|owner| *owner == ADMIN));
                 if owner != ADMIN {
@@ -199,6 +194,22 @@ impl ClusterState {
             Owned::Function(signature) => self.set_function_owner(signature, owner),
             Owned::Schema(_) | Owned::Sequence(_) | Owned::Type(_) => self.accounts.owners.set(object, Some(owner)),
         }
+        Ok(())
+    }
+
+    /// A materialized view reads as the user in its definition, so that one who replaces it reads as nobody else.
+    fn set_query_owner(&mut self, name: &TableName, owner: &str) -> Result<()> {
+        let Some(table) = self.table(name).filter(|table| table.is_materialized_view()) else { return Ok(()) };
+        let mut table = Table::clone(table);
+        if let Some(dataset) = &mut table.dataset {
+            let id = self.user(owner).map_or(owner, |user| user.id.as_str()).to_owned();
+            let owner = (owner != ADMIN).then(|| QueryOwner { name: owner.to_owned(), id, role: None });
+            let mut spec = dataset.spec()?;
+            let query = StoredQuery { owner, ..spec.query().unwrap_or_default() };
+            spec.set_query(&query)?;
+            dataset.definition = spec.definition();
+        }
+        self.tables.insert(table.id, Arc::new(table));
         Ok(())
     }
 

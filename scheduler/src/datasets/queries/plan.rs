@@ -60,7 +60,7 @@ pub(crate) fn reader(engine: &StatementContext, spec: &DatasetSpec) -> Statement
     request.settings = Settings::in_dialect(SqlDialect::of_stored(&query.sql).0);
     request.settings.time_zone = query.time_zone;
     request.settings.isolation = engine.request.settings.isolation;
-    if let Some(QueryOwner { name, id, role }) = current_owner(&engine.local_state(), spec, query.owner) {
+    if let Some(QueryOwner { name, id, role }) = query.owner.map(|owner| renamed(&engine.local_state(), owner)) {
         request.principal = Principal::User(Arc::new(Identity { name, role, id, credential: Credential::External }));
     }
     let (mut reader, state) = (engine.for_request(&request), engine.node().state());
@@ -70,21 +70,11 @@ pub(crate) fn reader(engine: &StatementContext, spec: &DatasetSpec) -> Statement
     reader
 }
 
-/// The owner in the definition, unless the view was handed over or that user was renamed.
-fn current_owner(state: &ClusterState, spec: &DatasetSpec, defined: Option<QueryOwner>) -> Option<QueryOwner> {
-    let stored = |name: &str, id: &str| QueryOwner { name: name.to_owned(), id: id.to_owned(), role: None };
-    let is_defined = |name: &&str| {
-        defined
-            .as_ref()
-            .is_some_and(|owner| owner.name == *name && state.user(name).is_none_or(|user| user.id == owner.id))
-    };
-    match state.assigned_owner(&TableName::of_dataset(&spec.name)).filter(|name| !is_defined(name)) {
-        Some(ancho_common::identity::ADMIN) => None,
-        Some(name) => Some(stored(name, state.user(name).map_or(name, |user| user.id.as_str()))),
-        None => defined.map(|owner| match state.users().find(|(_, user)| user.id == owner.id) {
-            Some((name, user)) => stored(name, &user.id),
-            None => owner,
-        }),
+/// The owner in a definition, under the name that the user has now.
+fn renamed(state: &ClusterState, owner: QueryOwner) -> QueryOwner {
+    match state.users().find(|(_, user)| user.id == owner.id) {
+        Some((name, _)) => QueryOwner { name: name.to_owned(), ..owner },
+        None => owner,
     }
 }
 

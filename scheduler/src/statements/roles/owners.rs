@@ -163,9 +163,16 @@ impl OwnerStatement {
                 }
             }
             Self::Reassign { roles, to } => {
-                let (roles, to) = (resolved(roles, request), to.resolve(request));
+                let (mut roles, to) = (resolved(roles, request), to.resolve(request));
                 roles.iter().chain([&to]).try_for_each(|role| require_privileges_of(state, &access, role))?;
-                state.objects_of(&roles).iter().try_for_each(|object| check_transfer(state, &access, object, &to))?;
+                // A creator by the role write does not become a lasting owner by handing over to themselves.
+                if !access.has_role(Role::Admin) {
+                    roles.remove(&to);
+                }
+                for object in state.objects_of(&roles) {
+                    access.unless(state.is_owner(&access, &object), || format!("to own {object}"))?;
+                    check_transfer(state, &access, &object, &to)?;
+                }
                 changes.push(AccessChange::ReassignOwned { roles, to });
             }
             Self::Drop { roles, cascade } => {
