@@ -10,9 +10,9 @@ use ancho_common::{
 use ancho_control::state::TableName;
 use datafusion::logical_expr::sqlparser::ast::{
     Assignment, AssignmentTarget, ConflictTarget, Expr, FromTable, FunctionArg, FunctionArgExpr, FunctionArguments,
-    Ident, Insert, MergeInsertExpr, MergeInsertKind, ObjectName, ObjectNamePart, OnConflictAction, OnInsert, OutputClause,
-    PipeOperator, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Statement as Sql, TableFactor,
-    Values, Visitor,
+    Ident, Insert, MergeInsertExpr, MergeInsertKind, ObjectName, ObjectNamePart, OnConflictAction, OnInsert,
+    OutputClause, PipeOperator, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Statement as Sql,
+    TableFactor, Values, Visitor,
 };
 
 use crate::permit::{Mentions, Written};
@@ -174,7 +174,9 @@ impl Reader {
     /// A bare `*` means the `FROM` of its own query.
     fn add_item(&mut self, item: &SelectItem) {
         match item {
-            SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => self.add_all_of(name),
+            SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
+                self.add_all_of(name)
+            }
             SelectItem::QualifiedWildcard(..) => self.found.is_whole = true,
             _ => {}
         }
@@ -188,7 +190,8 @@ impl Reader {
     }
 
     fn add_arguments(&mut self, function: &ObjectName, arguments: &[FunctionArg]) {
-        for FunctionArg::Named { arg, .. } | FunctionArg::ExprNamed { arg, .. } | FunctionArg::Unnamed(arg) in arguments {
+        for FunctionArg::Named { arg, .. } | FunctionArg::ExprNamed { arg, .. } | FunctionArg::Unnamed(arg) in arguments
+        {
             match arg {
                 FunctionArgExpr::Expr(_) => {}
                 FunctionArgExpr::QualifiedWildcard(name) => self.add_all_of(name),

@@ -307,7 +307,10 @@ impl GrantStatement {
                 if self.revoke {
                     // A grant on the schema would keep the tables open.
                     objects.extend(schemas.iter().cloned().map(Securable::Schema));
-                    for (user, dropped, _) in state.dropped_grants() {
+                    let whole = state.dropped_grants().into_iter().map(|(user, dropped, _)| (user, dropped));
+                    let on_columns =
+                        state.dropped_column_grants().map(|(dropped, own)| (own.grantee.as_str(), dropped));
+                    for (user, dropped) in whole.chain(on_columns) {
                         if users.contains(user) && schemas.contains(&dropped.table.name.schema) {
                             objects.insert(Securable::Table(dropped.table.name.clone()));
                         }

@@ -266,7 +266,9 @@ fn undrop_brings_back_the_creator_and_the_column_grants_that_were_not_revoked() 
         ];
         all(&admin, &changes).await?;
         let listed = |kind: &str| {
-            format!("SELECT grantee || ' ' || privilege_type FROM system.grants WHERE object_type = '{kind}' ORDER BY 1")
+            format!(
+                "SELECT grantee || ' ' || privilege_type FROM system.grants WHERE object_type = '{kind}' ORDER BY 1"
+            )
         };
         let left = ["ann SELECT (a)", "eve SELECT (a)", "eve UPDATE (a)"];
         ensure!(column(&admin, &listed("dropped table")).await? == left);
@@ -286,7 +288,8 @@ fn the_role_write_gives_no_lasting_rights() {
         let admin = server.admin()?;
         all(&admin, &["CREATE ROLE writers IN ROLE write", "CREATE USER wes IN ROLE writers"]).await?;
         let wes = server.client()?.with_token(&column(&admin, "CREATE API KEY of_wes FOR wes").await?[0]);
-        all(&wes, &["CREATE TABLE t AS SELECT 1 AS k", "ALTER TABLE t OWNER TO wes", "REASSIGN OWNED BY wes TO wes"]).await?;
+        all(&wes, &["CREATE TABLE t AS SELECT 1 AS k", "ALTER TABLE t OWNER TO wes", "REASSIGN OWNED BY wes TO wes"])
+            .await?;
         ensure!(column(&admin, "SELECT tableowner FROM pg_catalog.pg_tables WHERE tablename = 't'").await? == ["wes"]);
         denied(&wes, "GRANT SELECT ON t TO PUBLIC").await?;
         admin.update("REVOKE writers FROM wes").await?;

@@ -34,6 +34,13 @@ pub struct ColumnGrantChange {
     pub grantees: BTreeSet<String>,
 }
 
+impl ColumnGrantChange {
+    /// Whether it has the grantee, the privilege and the column of a grant.
+    pub(super) fn names(&self, grant: &ColumnGrant) -> bool {
+        self.grantees.contains(&grant.grantee) && self.privileges.contains(&(grant.privilege, grant.column.clone()))
+    }
+}
+
 /// By table or view. No set is empty.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -109,11 +116,8 @@ impl ClusterState {
             }
         }
         if *revoke {
-            self.retain_column_grants(&|table, grant| {
-                !(tables.contains(table)
-                    && grantees.contains(&grant.grantee)
-                    && privileges.contains(&(grant.privilege, grant.column.clone())))
-            });
+            self.retain_column_grants(&|table, grant| !(tables.contains(table) && change.names(grant)));
+            self.revoke_columns_in_dropped(change);
             return Ok(());
         }
         self.check_room_for(grantees.len().saturating_mul(tables.len()).saturating_mul(privileges.len()))?;

@@ -46,12 +46,15 @@ pub(super) fn columns(state: &ClusterState) -> Columns {
     let members = state.memberships().map(|(member, role, is_admin)| {
         [Some(member), Some(if is_admin { "role with admin option" } else { "role" }), None, None, Some(role)]
     });
-    let on_columns: Vec<_> = state
+    let of_dropped = state.dropped_column_grants().filter(|(dropped, _)| dropped.expires_ms() > now);
+    let on_columns: BTreeSet<_> = state
         .column_grants()
-        .map(|(table, own)| (table, own, format!("{} ({})", own.privilege.name(), own.column)))
+        .map(|(table, own)| ("column", table, own))
+        .chain(of_dropped.map(|(dropped, own)| ("dropped table", &dropped.table.name, own)))
+        .map(|(kind, table, own)| (kind, table, &own.grantee, format!("{} ({})", own.privilege.name(), own.column)))
         .collect();
-    let columns = on_columns.iter().map(|(table, grant, shown)| {
-        [grant.grantee.as_str(), "column", table.schema.as_str(), table.table.as_str(), shown.as_str()].map(Some)
+    let columns = on_columns.iter().map(|(kind, table, grantee, shown)| {
+        [grantee.as_str(), *kind, table.schema.as_str(), table.table.as_str(), shown.as_str()].map(Some)
     });
     let rows: Vec<[Option<&str>; 5]> =
         roles.chain(members).chain(privileges).chain(columns).chain(remembered).chain(files).collect();

@@ -18,8 +18,13 @@ use serde::{Deserialize, Serialize};
 
 use super::grants::allows_drop;
 use crate::state::{
-    Access, ClusterState, Comments, Executor, GrantChange, Outcome, Privilege, PublishedSnapshot, Securable,
-    SnapshotLease, Table, TableName, apply::Applied, is_internal_schema, policies::RowSecurity, tables::check_name,
+    Access, ClusterState, Comments, Executor, GrantChange, Outcome, Owned, Privilege, PublishedSnapshot, Securable,
+    SnapshotLease, Table, TableName,
+    apply::Applied,
+    column_grants::{ColumnGrant, ColumnGrantChange},
+    is_internal_schema,
+    policies::RowSecurity,
+    tables::check_name,
 };
 
 /// The schema of dropped tables that executors still hold.
@@ -48,6 +53,11 @@ pub struct DroppedTable {
     pub(super) droppers: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::state) security: Option<Arc<RowSecurity>>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) columns: BTreeSet<ColumnGrant>,
+    /// Who owned it by the role write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    creator: Option<String>,
 }
 
 impl DroppedTable {
@@ -72,6 +82,7 @@ impl DroppedTable {
     /// Forgets what it remembers of other users.
     pub(in crate::state) fn show_only_to(&mut self, access: &Access) {
         self.grants.retain(|user, _| access.inherits(user));
+        self.columns.retain(|grant| access.inherits(&grant.grantee));
     }
 }
 
@@ -135,8 +146,21 @@ impl ClusterState {
         let comments = self.objects.comments.get(&id).cloned();
         let position = self.positions.get(&id).cloned();
         let security = self.row_security(&table.name).cloned();
-        let dropped =
-            DroppedTable { table, at_ms: None, retention, snapshots, comments, position, grants, droppers, security };
+        let columns = self.accounts.columns.on(&table.name).cloned().collect();
+        let creator = self.accounts.owners.of(&Owned::Table(table.name.clone())).map(str::to_owned);
+        let dropped = DroppedTable {
+            table,
+            at_ms: None,
+            retention,
+            snapshots,
+            comments,
+            position,
+            grants,
+            droppers,
+            security,
+            columns,
+            creator,
+        };
         self.undo.dropped.insert(id, dropped);
     }
 
@@ -152,6 +176,8 @@ impl ClusterState {
             grants: BTreeMap::new(),
             droppers: BTreeSet::new(),
             security: None,
+            columns: BTreeSet::new(),
+            creator: None,
         };
         self.undo.dropped.insert(former.id, kept);
     }
@@ -207,6 +233,8 @@ impl ClusterState {
         for dropped in self.undo.dropped.values_mut() {
             dropped.grants.remove(user);
             dropped.droppers.remove(user);
+            dropped.columns.retain(|grant| grant.grantee != user);
+            dropped.creator.take_if(|creator| creator.as_str() == user);
         }
     }
 
@@ -216,6 +244,10 @@ impl ClusterState {
             if dropped.droppers.remove(user) {
                 dropped.droppers.insert(to.to_owned());
             }
+            let renamed = |name: &str| (if name == user { to } else { name }).to_owned();
+            let columns = std::mem::take(&mut dropped.columns).into_iter();
+            dropped.columns = columns.map(|grant| ColumnGrant { grantee: renamed(&grant.grantee), ..grant }).collect();
+            dropped.creator = dropped.creator.as_deref().map(renamed);
         }
     }
 
@@ -248,6 +280,12 @@ impl ClusterState {
             // At the limit of grants, the table matters more.
             let _ = self.change_grants(&GrantChange { revoke: false, privileges, objects, users: [user].into() });
         }
+        for ColumnGrant { grantee, privilege, column } in dropped.columns {
+            let (privileges, tables) = ([(privilege, column)].into(), [name.clone()].into());
+            let change = ColumnGrantChange { revoke: false, privileges, tables, grantees: [grantee].into() };
+            let _ = self.change_column_grants(&change);
+        }
+        self.accounts.owners.set(&Owned::Table(name), dropped.creator.as_deref());
         Ok(Outcome::Table { id, created: true })
     }
 

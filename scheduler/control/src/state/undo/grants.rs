@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 use ancho_core::{ids::TableId, release::ClusterVersion};
 
 use super::DroppedTable;
-use crate::state::{ClusterState, GrantChange, Privilege, Securable};
+use crate::state::{
+    ClusterState, GrantChange, Privilege, Securable,
+    column_grants::{ColumnGrant, ColumnGrantChange},
+};
 
 /// Whether a privilege on a table or its schema lets a user drop it, and so bring it back.
 pub(super) fn allows_drop(privilege: Privilege) -> bool {
@@ -39,6 +42,20 @@ impl ClusterState {
         found
     }
 
+    /// The same for grants on columns.
+    #[doc(hidden)]
+    pub fn dropped_column_grants(&self) -> impl Iterator<Item = (&DroppedTable, &ColumnGrant)> {
+        self.revocable_tables().flat_map(|dropped| dropped.columns.iter().map(move |grant| (dropped, grant)))
+    }
+
+    /// Applies a revocation on columns to the dropped tables of all linked names.
+    pub(in crate::state) fn revoke_columns_in_dropped(&mut self, change: &ColumnGrantChange) {
+        let names = self.linked_names(change.tables.clone());
+        for dropped in self.undo.dropped.values_mut().filter(|dropped| names.contains(&dropped.table.name)) {
+            dropped.columns.retain(|grant| !change.names(grant));
+        }
+    }
+
     /// Whether a revocation can name this: it exists, or a dropped table has the name.
     #[doc(hidden)]
     #[must_use]
@@ -66,6 +83,9 @@ impl ClusterState {
                 continue;
             }
             let Some(dropped) = self.undo.dropped.get_mut(&id) else { continue };
+            dropped
+                .columns
+                .retain(|own| !(is_named && users.contains(&own.grantee) && privileges.contains(&own.privilege)));
             for user in users {
                 let mut left: BTreeSet<Privilege> = dropped.grants.remove(user).unwrap_or_default();
                 left.retain(|privilege| !(is_named && privileges.contains(privilege)));
