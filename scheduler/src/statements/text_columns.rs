@@ -14,7 +14,7 @@ use ancho_planner::distribute::topology::Topology;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::{
     execution::SessionState,
-    logical_expr::sqlparser::ast::{ArrayElemTypeDef, ColumnDef, DataType as SqlType},
+    logical_expr::sqlparser::ast::{ArrayElemTypeDef, ColumnDef, DataType as SqlType, TimezoneInfo},
 };
 
 /// The enum type that is written, or the array of one.
@@ -64,7 +64,8 @@ pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) 
 /// PostgreSQL's catalog tells `TIMESTAMP(6)` from `TIMESTAMP`, although they hold the same values.
 fn written_microseconds(session: &SessionState, field: &Field, written: &SqlType) -> Option<Precision> {
     let topology = session.config().get_extension::<Topology>()?;
-    let is_kept = matches!(written, SqlType::Timestamp(Some(6), _))
+    // The pass `dialect_spellings` leaves these spellings only where the precision was written.
+    let is_kept = matches!(written, SqlType::Timestamp(Some(6), TimezoneInfo::WithoutTimeZone | TimezoneInfo::Tz))
         && SqlDialect::of(session.config()).is_postgresql()
         && topology.state.require(ClusterVersion::V4, "a column's precision").is_ok();
     Precision::new(6, field.data_type()).filter(|_| is_kept)

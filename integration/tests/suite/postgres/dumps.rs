@@ -28,6 +28,13 @@ impl Systems {
         Ok(Self { cluster, postgres, files: TempDir::new()? })
     }
 
+    /// Creates the original, and a reference that was restored from it: that alone changes the text of some checks.
+    async fn fill(&self) -> Result<()> {
+        self.postgres.execute(include_str!("dumps.sql")).await?;
+        self.postgres.execute("CREATE DATABASE reference").await?;
+        self.copy("postgres", "reference", "", "").await
+    }
+
     /// As the user who owns the objects of a dump.
     fn ancho(&self) -> String {
         self.cluster.postgres_url().replace("ancho@", "postgres@")
@@ -52,11 +59,11 @@ impl Systems {
         Ok(())
     }
 
-    /// Copies from Ancho into a new database, which must then be dumped as the original is.
+    /// Copies from Ancho into a new database, which must then be dumped as the reference is.
     async fn check_way_back(&self, name: &str, format: &str, selection: &str) -> Result<()> {
         self.postgres.execute(&format!("CREATE DATABASE {name}")).await?;
         self.copy(&self.ancho(), name, &format!("{format} {selection}"), "").await?;
-        let original = self.output("pg_dump", "postgres", selection).await?;
+        let original = self.output("pg_dump", "reference", selection).await?;
         let (wanted, found) = (comparable(&original), comparable(&self.output("pg_dump", name, selection).await?));
         let lacking = |one: &[String], other: &[String]| {
             Vec::from_iter(one.iter().filter(|line| !other.contains(line)).cloned()).join("\n")
@@ -79,7 +86,7 @@ fn a_database_is_equal_after_the_way_there_and_back() {
     run(async {
         let _turn = turns::shared().await?;
         let systems = Systems::start().await?;
-        systems.postgres.execute(include_str!("dumps.sql")).await?;
+        systems.fill().await?;
         systems.copy("postgres", &systems.ancho(), "", "").await?;
         systems.check_way_back("plain", "", "").await?;
         let client = connect(&systems.ancho()).await?;
@@ -116,7 +123,7 @@ mod full {
         run(async {
             let _turn = turns::shared().await?;
             let systems = Systems::start().await?;
-            systems.postgres.execute(include_str!("dumps.sql")).await?;
+            systems.fill().await?;
             systems.copy("postgres", &systems.ancho(), "--schema-only", "--single-transaction").await?;
             systems.check_way_back("definitions", "", "--schema-only").await?;
             systems.copy("postgres", &systems.ancho(), "-Fc", "--clean --if-exists --single-transaction").await?;

@@ -150,7 +150,21 @@ fn of_jsonb(expr: &mut Expr) {
     }
 }
 
+/// A precision is about to be filled in. So only a timestamp with a written one is spelled `WITHOUT TIME ZONE` or
+/// `TIMESTAMPTZ` afterwards, by which the catalog can tell `TIMESTAMP(6)` from `TIMESTAMP`.
 fn of_column(data_type: &mut DataType) {
+    if let DataType::Timestamp(precision, zone) = data_type {
+        *zone = match (precision.is_some(), matches!(zone, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone)) {
+            (true, true) => TimezoneInfo::Tz,
+            (true, false) => TimezoneInfo::WithoutTimeZone,
+            (false, true) => TimezoneInfo::WithTimeZone,
+            (false, false) => TimezoneInfo::None,
+        };
+    }
+    of_value(data_type);
+}
+
+fn of_value(data_type: &mut DataType) {
     match data_type {
         // Nanoseconds end in the year 2262.
         DataType::Timestamp(precision @ None, _) => *precision = Some(6),
@@ -190,7 +204,7 @@ pub(crate) fn of_type(data_type: &mut DataType) {
         DataType::Numeric(size @ ExactNumberInfo::None) | DataType::Decimal(size @ ExactNumberInfo::None) => {
             *size = ExactNumberInfo::PrecisionAndScale(76, NUMERIC_SCALE.into());
         }
-        DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) => of_column(element),
+        DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) => of_value(element),
         _ => {}
     }
 }
