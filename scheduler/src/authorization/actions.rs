@@ -1,5 +1,10 @@
 //! Who may run which admin action. An action without a rule is for admins.
+use std::collections::BTreeSet;
+
 use ancho_common::{error::Result, identity::Role};
+use ancho_control::state::TableName;
+use ancho_planner::catalog::table_name;
+use datafusion::common::TableReference;
 use serde_json::Value;
 
 use crate::context::StatementContext;
@@ -56,6 +61,15 @@ fn rule(name: &str, body: &[u8]) -> Rule {
     }
 }
 
+/// The table whose snapshots an action concerns. The action itself reports a body that cannot be read.
+fn snapshot_table(name: &str, body: &[u8]) -> Option<TableName> {
+    if name != SNAPSHOTS {
+        return None;
+    }
+    let asked: Value = serde_json::from_slice(body).ok()?;
+    table_name(&TableReference::from(asked["table"].as_str()?)).ok()
+}
+
 /// Whether an action is recorded in the audit log when it is allowed.
 pub(crate) fn is_audited(name: &str, body: &[u8]) -> bool {
     matches!(rule(name, body), Rule::Changes(_))
@@ -71,7 +85,24 @@ impl StatementContext {
             Rule::Changes(role) => (Some(role), self.state_of_user().await?),
         };
         let access = self.access(&state)?;
-        role.map_or(Ok(()), |role| access.require_role(role, name))
+        role.map_or(Ok(()), |role| access.require_role(role, name))?;
+        snapshot_table(name, body).map_or(Ok(()), |table| state.check_whole_table(&access, &table, name))
+    }
+
+    /// Takes from the cluster's status the sizes of the tables whose policies restrict the user.
+    pub(crate) fn without_hidden_sizes(&self, mut status: Value) -> Result<Value> {
+        let state = self.node().state();
+        let access = self.access(&state)?;
+        let secured = state.all_row_security().map(|(name, _)| name);
+        let hidden: BTreeSet<_> =
+            secured.filter(|name| state.hides_part(&access, name)).map(ToString::to_string).collect();
+        for table in status["tables"].as_array_mut().into_iter().flatten() {
+            if table["name"].as_str().is_some_and(|name| hidden.contains(name)) {
+                table["rows"] = 0.into();
+                table["bytes"] = 0.into();
+            }
+        }
+        Ok(status)
     }
 }
 

@@ -241,6 +241,34 @@ fn owners_cannot_borrow_the_privileges_of_others() {
 }
 
 #[test]
+fn actions_neither_size_nor_snapshot_a_table_whose_rows_are_hidden() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let admin = server.admin()?;
+        let setup = [
+            "CREATE TABLE t AS SELECT 1 AS k",
+            "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+            "CREATE USER wes ROLE write",
+        ];
+        all(&admin, &setup).await?;
+        let wes = server.client()?.with_token(&column(&admin, "CREATE API KEY of_wes FOR wes").await?[0]);
+        for (client, count) in [(&admin, 1), (&wes, 0)] {
+            let status: serde_json::Value = serde_json::from_slice(&client.action("ancho.cluster_status", "").await?)?;
+            ensure!(status["tables"][0]["rows"] == count, "{status}");
+        }
+        for body in
+            [r#"{"table": "t"}"#, r#"{"table": "T", "create": true}"#, r#"{"table": "public.t", "unpin": true}"#]
+        {
+            let refused = wes.action("ancho.snapshots", body).await;
+            ensure!(refused.is_err_and(|failure| failure.kind() == ErrorKind::PermissionDenied), "{body}");
+        }
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
 fn undrop_brings_back_the_creator_and_the_column_grants_that_were_not_revoked() {
     run(async {
         let _turn = turns::shared().await?;
