@@ -74,7 +74,7 @@ pub(crate) struct Mentions {
 
 /// The names of the columns of a table that statements can name.
 fn column_names(state: &ClusterState, name: &TableName) -> Vec<String> {
-    let Some(columns) = state.columns_of(name).map(|columns| visible(columns)) else { return Vec::new() };
+    let Some(columns) = state.columns_of(name).map(visible) else { return Vec::new() };
     columns.fields().iter().map(|field| field.name().clone()).collect()
 }
 
