@@ -159,6 +159,8 @@ pub(crate) struct Entry {
     status: Mutex<Status>,
     slot: OnceLock<Arc<dyn AdmissionSlot>>,
     keeps_running: AtomicBool,
+    /// Shared by its requests for locks, which other tasks and threads make.
+    pub(crate) requesting: tokio::sync::RwLock<()>,
     /// What a statement outside a transaction holds until it ends.
     held: Mutex<(Vec<Arc<Grant>>, SettingsLog)>,
 }
@@ -222,6 +224,7 @@ impl Entry {
             slot: OnceLock::new(),
             keeps_running: AtomicBool::new(false),
             held: Mutex::default(),
+            requesting: tokio::sync::RwLock::default(),
         }
     }
 

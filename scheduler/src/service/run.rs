@@ -37,6 +37,8 @@ const WAIT: &str = "ancho_admission_wait_seconds";
 const SMALL_RESULT: usize = 64 << 10;
 /// Beside a wait this long, a span costs nothing. It is shorter than any timeout that a short path warns of.
 const SLOW: Duration = Duration::from_millis(100);
+/// Longest wait for a stopped statement to drop its requests for locks.
+const REQUEST_DROP: Duration = Duration::from_secs(1);
 
 static ENDED_BY_STATE: Handles<&str, Counter> = Handles::empty();
 
@@ -159,6 +161,10 @@ impl Run {
         let outcome =
             outcome.map_err(|error| self.statement.dialect().reported(self.statement.hide_partition_keys(error)));
         self.note(outcome.as_ref().err());
+        if outcome.is_err() && self.entry.keeps_running() {
+            // A stopped statement's request for a lock is dropped elsewhere, and must leave the queue before the answer.
+            let _ = tokio::time::timeout(REQUEST_DROP, self.entry.requesting.write()).await;
+        }
         self.statement.settle_locks().await;
         self.statement.limit_idle_time();
         let Err(mut error) = outcome else { return outcome };

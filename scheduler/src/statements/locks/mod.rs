@@ -51,6 +51,7 @@ impl StatementContext {
             if self.node().state().cluster_version() < ClusterVersion::V4 {
                 self.node().linearizable().await?.require(ClusterVersion::V4, "a lock")?;
             }
+            let _requesting = entry.as_ref().and_then(|entry| entry.requesting.try_read().ok());
             // The holder may need the slot to release the lock.
             let _aside = entry.as_ref().filter(|_| waits).and_then(|entry| entry.step_aside());
             let wait = if waits { Wait::For(self.request.settings.lock_timeout()) } else { Wait::Never };
