@@ -209,7 +209,7 @@ pub(super) fn with_relation(view: &View, name: &TableName, to: &TableName) -> Re
     query.edits = sources.iter().map(edit).collect();
     query.drop_schemas(name);
     let mut renamed = view.clone();
-    renamed.bindings.retain(|table, schema| (&*table, &*schema) != (&name.table, &name.schema));
+    renamed.bindings.retain(|table, schema| *table != name.table || *schema != name.schema);
     query.finish(renamed)
 }
 
