@@ -106,7 +106,7 @@ fn what_was_made_here_is_restored_in_postgresql() {
         for statement in NATIVE.split("; ") {
             rows(&client, statement).await.with_context(|| statement.to_owned())?;
         }
-        systems.copy(&systems.ancho(), "postgres", "", "--single-transaction").await?;
+        systems.copy(&systems.ancho(), "postgres", "--no-owner", "--single-transaction").await?;
         let restored = systems.postgres.connect().await?;
         ensure!(rows(&restored, "SELECT a, b FROM a").await? == ["2|it's"]);
         ensure!(rows(&restored, "INSERT INTO s.t DEFAULT VALUES RETURNING k > 1").await? == ["t"]);

@@ -62,4 +62,5 @@ INSERT INTO sales.lines VALUES (100, 1, 3), (100, 2, 4);
 SELECT nextval('tickets');
 CREATE UNLOGGED TABLE notes (id BIGSERIAL PRIMARY KEY, body TEXT, weight REAL DEFAULT 1.5, due TIME, takes INTERVAL);
 INSERT INTO notes (body, due, takes) VALUES ('', '10:30', '1 day 2 hours');
+SET CONSTRAINTS ALL IMMEDIATE;
 ALTER TABLE sales.lines ADD CONSTRAINT unchecked FOREIGN KEY (amount) REFERENCES customers NOT VALID;
