@@ -669,7 +669,7 @@ mod tests {
             "set a = 1",
             "optimize table t partition id 'x'",
             "optimize t where a = 1",
-            "alter table t add column a int, add column b int",
+            "alter table t add column a int first",
             "explain format graphviz select 1",
             "explain format nothing select 1",
             "explain analyze format tree select 1",
