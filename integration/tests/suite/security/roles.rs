@@ -202,6 +202,19 @@ fn owners_cannot_borrow_the_privileges_of_others() {
         all(&ann, &["GRANT SELECT ON kept TO PUBLIC", "REVOKE ALL ON kept FROM ann"]).await?;
         denied(&ann, "SELECT * FROM kept").await?;
 
+        // By renaming the labels that a policy tests.
+        let labeled = [
+            "CREATE TYPE level AS ENUM ('open', 'secret')",
+            "CREATE TABLE papers (id SERIAL, level level)",
+            "ALTER TABLE papers ENABLE ROW LEVEL SECURITY",
+            "CREATE POLICY only_open ON papers USING (level = 'open')",
+        ];
+        all(&admin, &labeled).await?;
+        denied(&wes, "ALTER TYPE level RENAME VALUE 'secret' TO 'other'").await?;
+        denied(&wes, "ALTER SEQUENCE papers_id_seq RESTART").await?;
+        let refused = admin.update("ALTER TYPE level RENAME VALUE 'open' TO 'other'").await;
+        ensure!(refused.as_ref().is_err_and(|failure| failure.kind() == ErrorKind::Unsupported), "{refused:?}");
+
         // By a policy below a view.
         let below = [
             "CREATE TABLE own AS SELECT 'hidden' AS v",

@@ -90,7 +90,15 @@ fn user_of_label(state: &ClusterState, own: &EnumType, label: &str) -> Result<Op
     let mut functions = state.functions().iter();
     let function =
         functions.find(|found| EnumType::bound(&found.bindings).any(|id| id == own.id) && spells(&found.sql, label));
-    Ok(view.or(function.map(|found| &found.name)).map(ToString::to_string))
+    let policy = state.policies().find(|(table, _, policy)| {
+        policy.conditions().any(|condition| {
+            let sql = condition.sql(quoted_identifier);
+            let is_source = |name: &TableName| sources.contains(name) || readers.contains(name);
+            (is_source(table) || condition.reads().any(is_source) || own.is_named_in(&sql)) && spells(&sql, label)
+        })
+    });
+    let named = view.or(function.map(|found| &found.name)).map(ToString::to_string);
+    Ok(named.or_else(|| policy.map(|(table, name, _)| format!("policy {name} of table {table}"))))
 }
 
 impl Run<'_> {
@@ -157,6 +165,10 @@ impl Run<'_> {
             )));
         }
         let tables = state.columns_of_enum(own.id);
+        let access = self.engine.access(state)?;
+        for (table, _) in &tables {
+            state.check_whole_table(&access, &table.name, "renaming a label")?;
+        }
         let rewritten = tables.iter().map(|(table, _)| table.name.clone()).collect();
         self.apply(AddedCommand::Enums(Box::new(EnumChange {
             before: Some(own.clone()),

@@ -126,6 +126,13 @@ impl Run<'_> {
         self.engine.run_nested(sql, self.caller).await.map(drop)
     }
 
+    /// A sequence of a column is a part of its table.
+    fn check_table(&self, state: &ClusterState, table: &TableName) -> Result<()> {
+        let access = self.engine.access(state)?;
+        access.require(Privilege::Alter, table)?;
+        state.check_whole_table(&access, table, "ALTER")
+    }
+
     fn check_owner(&self, state: &ClusterState, object: &Owned) -> Result<()> {
         let access = self.engine.access(state)?;
         let privilege =

@@ -2,7 +2,7 @@
 use ancho_common::error::{Error, Refinement, Result};
 use ancho_control::state::{
     AddedCommand, ClusterState, DropBehavior, FoundSequence, GenerationChange, Identity, IdentityKind, NamedSequence,
-    Owned, OwningColumn, Privilege, SequenceChange, Table, TableName, lookup::existing,
+    Owned, OwningColumn, SequenceChange, Table, TableName, lookup::existing,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_ids::not_a_sequence;
@@ -83,7 +83,7 @@ impl Run<'_> {
             return self.unless_optional(Error::not_found(format!("sequence {name} does not exist")));
         };
         match &found.column {
-            Some(its) => self.engine.access(&state)?.require(Privilege::Alter, &its.table_name)?,
+            Some(its) => self.check_table(&state, &its.table_name)?,
             None => self.check_owner(&state, &Owned::Sequence(name.clone()))?,
         }
         let stored = || {
@@ -130,7 +130,7 @@ impl Run<'_> {
             Some(Ownership::Column(name, column)) => (name, column.clone()),
         };
         let table = existing(state, name)?;
-        self.engine.access(state)?.require(Privilege::Alter, name)?;
+        self.check_table(state, name)?;
         if name.schema != self.name.schema {
             return Err(wrong_state(format!("sequence {} must be in the schema of table {name}", self.name)));
         }
