@@ -305,3 +305,17 @@ impl ClusterState {
         self.table_of_index(schema, index).or_else(of_constraint)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_fixture_is_read_whole() {
+        let stored = include_str!("../../../../integration/fixtures/table_details/details.json").trim_end();
+        let defaults = BTreeMap::from([(ENTRY.to_owned(), stored.to_owned())]);
+        let details = Constraints { defaults, ..Constraints::default() }.details().unwrap();
+        assert_eq!(details.indexes["recent"].keys[0].value.sql(str::to_uppercase), "lower(EMAIL)");
+        assert_eq!(serde_json::to_string(&details).unwrap(), stored);
+    }
+}
