@@ -105,7 +105,9 @@ class Statements:
             *[lambda: f"ALTER TABLE {table} RENAME COLUMN {self.take(self.old)} TO {self.take(self.new)}"] * 3,
             lambda: f"ALTER TABLE {table} RENAME TO {self.take(absent)}",
             lambda: f"ALTER TABLE {table} ADD CONSTRAINT p{self.step} PRIMARY KEY (k)",
-            lambda: f"CREATE {self.random.choice(['', 'UNIQUE '])}INDEX i{self.step} ON {table} ({self.take(self.old)})",
+            lambda: (
+                f"CREATE {self.random.choice(['', 'UNIQUE '])}INDEX i{self.step} ON {table} ({self.take(self.old)})"
+            ),
             lambda: f"DROP INDEX IF EXISTS {self.take(self.indexes)}",
             lambda: f"DROP TABLE {table}" if len(self.tables) > 1 else CREATE.format(self.take(absent), ""),
         ]

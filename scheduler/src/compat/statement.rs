@@ -151,7 +151,8 @@ mod tests {
             "ANALYZE t",
         ] {
             let (released, current) = (Statement::parse(sql).expect(sql), Current::parse(sql).expect(sql));
-            assert_eq!((format!("{released:?}"), released.kind()), (format!("{current:?}"), current.kind()), "{sql}");
+            let without_added_fields = format!("{current:?}").replace(", json: false", "");
+            assert_eq!((format!("{released:?}"), released.kind()), (without_added_fields, current.kind()), "{sql}");
             seen.insert(discriminant(&released));
         }
         assert_eq!(seen.len(), 17);
