@@ -36,6 +36,7 @@ use ancho_planner::{
     session::Sessions,
 };
 use ancho_sql::passes::Sought;
+use arrow::array::RecordBatch;
 use datafusion::logical_expr::LogicalPlan;
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -51,7 +52,7 @@ use crate::{
     locks::Locks,
     peers::Peers,
     permit::Permit,
-    plan_cache::PlanCache,
+    plan_cache::{Key, PlanCache},
     queries::{Queries, Viewer},
     rerun::RerunQueue,
     results_cache::ResultsCache,
@@ -245,6 +246,12 @@ impl Engine {
             temporary: session.as_ref().and_then(|session| self.temporary.of(session)),
             time_zone: settings.time_zone.as_deref().map(Arc::from),
         }
+    }
+
+    /// The key of a request's statement. To store a plan, take it after the plan's state was read.
+    pub(crate) fn key_for(&self, request: &RequestContext, text: &str, values: Option<&RecordBatch>) -> Option<Key> {
+        let key = Key::of(self.scope_of(request), request.settings.dialect(), text, values)?;
+        Some(key.read_by(request, &self.node().state()))
     }
 
     /// Longest time that a statement is tried again.

@@ -10,6 +10,7 @@ use ancho_common::{
 };
 use ancho_control::state::{Access, ClusterState, Owned, Privilege, TableName, functions::Signature};
 use ancho_frontend::request::{Principal, RequestContext};
+use ancho_planner::catalog::policies::Action;
 
 /// The role of this name, if it is read, write or admin.
 pub(crate) fn built_in_role(name: &str) -> Option<Role> {
@@ -248,6 +249,15 @@ impl Need {
     }
 }
 
+/// What a write does with stored rows, as far as the text tells it.
+#[derive(Debug, Clone)]
+pub(crate) struct Declared {
+    pub(crate) action: Action,
+    pub(crate) reads: Mentions,
+    /// The columns that a plain `UPDATE` sets.
+    pub(crate) assigned: Option<Written>,
+}
+
 /// What is known of the request's statement once it is parsed.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Permit {
@@ -256,7 +266,7 @@ pub(crate) struct Permit {
     /// The table whose rows the statement changes, which its plan scans even without `SELECT`.
     pub(crate) target: Option<TableName>,
     /// What it does with them.
-    pub(crate) intent: Option<crate::authorization::intent::Declared>,
+    pub(crate) intent: Option<Declared>,
     /// Its event in the audit log, if it is recorded.
     pub(crate) event: Option<&'static str>,
 }

@@ -10,12 +10,11 @@ use std::{
 };
 
 use ancho_common::{dialect::SqlDialect, identity::Role};
+use ancho_control::state::ClusterState;
 use ancho_frontend::request::{Principal, RequestContext};
 use ancho_planner::{catalog::scope::Scope, reuse::basis::Basis};
 use arrow::{array::RecordBatch, util::display::array_value_to_string};
 use moka::{Expiry, policy::EvictionPolicy, sync::Cache};
-
-use crate::context::Engine;
 
 /// Beyond this size the least recently used entries are evicted.
 const CAPACITY: u64 = 128 << 20;
@@ -54,10 +53,10 @@ struct Reader {
     settings: Vec<(String, Option<String>)>,
 }
 
-impl Engine {
-    /// The key of a request's statement. To store a plan, take it after the plan's state was read.
-    pub(crate) fn key_for(&self, request: &RequestContext, text: &str, values: Option<&RecordBatch>) -> Option<Key> {
-        let (state, settings) = (self.node().state(), &request.settings);
+impl Key {
+    /// Adds what decides the rules of protected tables for a request.
+    pub(crate) fn read_by(self, request: &RequestContext, state: &ClusterState) -> Self {
+        let settings = &request.settings;
         let reader = state.has_protection().then(|| {
             Box::new(Reader {
                 session_user: request.session_user().to_owned(),
@@ -70,11 +69,9 @@ impl Engine {
                 settings: state.policy_settings().iter().map(|name| (name.clone(), settings.get(name).ok())).collect(),
             })
         });
-        Key::of(self.scope_of(request), settings.dialect(), text, values).map(|key| Key { reader, ..key })
+        Self { reader, ..self }
     }
-}
 
-impl Key {
     pub(crate) fn bytes(&self) -> usize {
         self.text.len() + self.values.as_ref().map_or(0, RecordBatch::get_array_memory_size)
     }

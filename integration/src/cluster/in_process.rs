@@ -211,6 +211,7 @@ impl Cluster {
     }
 
     /// The same for each scheduler.
+    #[doc(hidden)]
     #[must_use]
     pub fn postgres_urls(&self) -> Vec<String> {
         let addresses = self.schedulers.iter().filter_map(SchedulerHandle::postgres_addr);

@@ -7,18 +7,9 @@ use datafusion::{logical_expr::sqlparser::ast::Statement as Sql, sql::parser::St
 
 use super::columns;
 use crate::{
-    permit::{Mentions, Written},
+    permit::{Declared, Mentions, Written},
     statements::{dml::insert::updates_rows, statement::Statement},
 };
-
-/// An [`Intent`] as far as the text tells it.
-#[derive(Debug, Clone)]
-pub(crate) struct Declared {
-    action: Action,
-    reads: Mentions,
-    /// The columns that a plain `UPDATE` sets.
-    assigned: Option<Written>,
-}
 
 impl Declared {
     /// `None` unless the statement is a write of `target`.

@@ -12,7 +12,7 @@
 pub(crate) mod actions;
 mod columns;
 mod definitions;
-pub(crate) mod intent;
+mod intent;
 mod statements;
 
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use datafusion::execution::SessionState;
 
 use crate::{
     context::StatementContext,
-    permit::{Need, Permit, Written, access_of, is_restricted, login_access},
+    permit::{Declared, Need, Permit, Written, access_of, is_restricted, login_access},
     statements::statement::Statement,
 };
 
@@ -108,7 +108,7 @@ impl StatementContext {
         if self.is_authenticated() && is_deferred {
             permit.needs = statements::needs(statement, &self.node().state())?;
             permit.target = statements::target(statement)?;
-            permit.intent = permit.target.as_ref().and_then(|target| intent::Declared::of(statement, target));
+            permit.intent = permit.target.as_ref().and_then(|target| Declared::of(statement, target));
         }
         *self.permit.lock() = permit;
         if self.is_authenticated() && !is_deferred {
@@ -123,7 +123,7 @@ impl StatementContext {
             return Ok(());
         }
         let (event, target) = (statements::event(statement), statements::target(statement)?);
-        let intent = target.as_ref().and_then(|target| intent::Declared::of(statement, target));
+        let intent = target.as_ref().and_then(|target| Declared::of(statement, target));
         *self.permit.lock() = Permit { needs: Vec::new(), target, intent, event };
         self.authorize(statement, state)
     }
