@@ -122,7 +122,7 @@ pub enum WriteKind<'a> {
 }
 
 impl WriteKind<'_> {
-    fn overwrites(self) -> bool {
+    pub(crate) fn overwrites(self) -> bool {
         matches!(self, Self::Overwrite | Self::Refresh(_) | Self::Reload(..))
     }
 
