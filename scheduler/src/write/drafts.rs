@@ -20,8 +20,8 @@ use datafusion::{
 };
 use futures::StreamExt;
 
+use super::text;
 use super::{expressions::nullable, fitting::Fitting, generated::input_schema, in_columns};
-use crate::statements::constraints::text;
 
 /// The stored name of each column.
 type Names = BTreeMap<String, String>;

@@ -45,6 +45,7 @@ pub(crate) mod serializable;
 mod small;
 mod staged;
 mod target;
+pub(crate) mod text;
 pub mod transaction;
 pub(crate) mod unique;
 mod unsorted;

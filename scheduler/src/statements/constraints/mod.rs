@@ -9,5 +9,6 @@ pub(super) mod like;
 pub(super) mod names;
 pub(super) mod options;
 pub(super) mod serial;
-pub(crate) mod text;
 pub(super) mod validate;
+
+pub(crate) use crate::write::text;
