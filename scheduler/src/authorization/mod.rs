@@ -3,7 +3,7 @@
 //! * `statements` – what each kind of statement needs
 //! * [`actions`] – the role that each admin action needs
 //! * `columns` – the columns that a write sets and reads
-//! * [`intent`] – what a write does with its target, for row policies
+//! * `intent`, `writes` – what a write does with its target, and the row policies that restrict it
 //! * `definitions` – locations in specs and table options; the owners of new tables
 //!
 //! Queries and DML are checked by each attempt, on the state that it reads anyway. So a `REVOKE` holds on every
@@ -14,6 +14,7 @@ mod columns;
 mod definitions;
 mod intent;
 mod statements;
+mod writes;
 
 use std::sync::Arc;
 

@@ -12,7 +12,6 @@ use ancho_control::state::{ClusterState, Table, policies::PolicyCommand};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{policies::WriteRules, time_zone},
-    distribute::topology::Topology,
     options::PlanOptions,
     refusal::PlanResult,
 };
@@ -29,56 +28,26 @@ use datafusion::{
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{
-    WriteKind, Writer,
+    Writer,
     drafts::{NewColumns, Translation},
     expressions::{Evaluator, INPUT, plan_reading, table_of},
     generated::input_schema,
 };
-use crate::context::StatementContext;
+
+/// Plans and runs queries as the statement's user.
+pub(crate) trait Attempts: std::fmt::Debug + Send + Sync {
+    fn new_attempt(&self, state: &Arc<ClusterState>, options: PlanOptions) -> Result<Attempt>;
+}
 
 /// The policies that restrict one write.
 #[derive(Debug)]
 pub(crate) struct RowPolicy {
     rules: WriteRules,
-    engine: StatementContext,
+    engine: Box<dyn Attempts>,
     /// What the subqueries of the policies read.
     state: Arc<ClusterState>,
     /// Policies name the new columns of a table that the transaction has altered.
     altered: Option<NewColumns>,
-}
-
-impl StatementContext {
-    /// `None` unless policies restrict the user in this table. Refuses the writes that they cannot be enforced on.
-    pub(crate) fn row_policy(
-        &self,
-        attempt: &Attempt,
-        table: &Table,
-        kind: WriteKind<'_>,
-    ) -> Result<Option<Arc<RowPolicy>>> {
-        let Some(rules) = WriteRules::of(attempt.session(), &table.name)? else { return Ok(None) };
-        let topology = attempt.session().config().get_extension::<Topology>();
-        let state = Arc::clone(&topology.ok_or_else(|| Error::internal("a write is planned outside a query"))?.state);
-        if kind.overwrites() {
-            state.check_whole_table(&self.access(&state)?, &table.name, "INSERT OVERWRITE")?;
-        }
-        // A write by key could replace a row of the source that the policies hide.
-        if table.writes().reach_source() {
-            return Err(Error::unsupported(format!(
-                "a write under row policies is not supported for table {}, which writes to its source",
-                table.name
-            )));
-        }
-        let altered = Translation::of(&state, table, kind.form())?.map(|translation| translation.reversed());
-        Ok(Some(Arc::new(RowPolicy { rules, engine: self.clone(), state, altered })))
-    }
-
-    /// The same for rows that a client sends.
-    pub(crate) fn ingestion_policy(&self, state: &ClusterState, table: &Table) -> Result<Option<Arc<RowPolicy>>> {
-        if state.row_security(&table.name).is_none() {
-            return Ok(None);
-        }
-        self.row_policy(&self.attempt(&Arc::new(state.clone()), PlanOptions::default())?, table, WriteKind::Append)
-    }
 }
 
 impl Writer {
@@ -90,6 +59,16 @@ impl Writer {
 }
 
 impl RowPolicy {
+    pub(crate) fn new(
+        rules: WriteRules,
+        engine: Box<dyn Attempts>,
+        state: Arc<ClusterState>,
+        (table, form): (&Table, WriteForm),
+    ) -> Result<Self> {
+        let altered = Translation::of(&state, table, form)?.map(|translation| translation.reversed());
+        Ok(Self { rules, engine, state, altered })
+    }
+
     /// Checks the rows that a `batch` of this form adds, which are `added` in the table's columns.
     pub(crate) fn verify<'a>(
         &'a self,
@@ -115,7 +94,7 @@ impl RowPolicy {
     async fn verify_for(&self, command: PolicyCommand, rows: RecordBatch) -> Result<()> {
         let mut options = PlanOptions::default();
         while rows.num_rows() > 0 {
-            let attempt = Box::new(self.engine.attempt(&self.state, options)?);
+            let attempt = Box::new(self.engine.new_attempt(&self.state, options)?);
             match passes(&attempt, &self.rules, command, &rows).await {
                 Ok(()) => break,
                 Err(failure) => {
