@@ -68,15 +68,6 @@ impl Block {
         if self.status() == Status::Failed { Err(failed_transaction()) } else { Ok(()) }
     }
 
-    /// Whether [`Self::control`] runs the statement.
-    pub(crate) fn controls(verb: Verb, sql: &str) -> bool {
-        match verb {
-            Verb::Discard => significant(sql).nth(1).is_some_and(|token| token.is("all")),
-            Verb::Begin | Verb::StartTransaction | Verb::Commit | Verb::End => true,
-            verb => matches!(verb, Verb::Rollback | Verb::Abort | Verb::Savepoint | Verb::Release),
-        }
-    }
-
     /// Runs a statement that controls the transaction, and returns its command tag.
     pub(crate) async fn control(&mut self, statements: &Statements, sql: &str) -> Result<&'static str> {
         let notices = &statements.context().notices;

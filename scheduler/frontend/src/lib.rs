@@ -3,7 +3,6 @@
 //! * [`service`] – the trait, implemented by the query side of the scheduler
 //! * [`statements`] – rules that hold for every front end: rows per binding, updates run as queries
 //! * [`script`] – a whole transaction in one request
-//! * `do_block` – the statements of a `DO` block
 //! * [`request`] – the principal, settings and deadline of a call
 //! * [`session`] – the settings that a client keeps between statements
 //! * [`jobs`] – statements that run in the background
@@ -28,7 +27,6 @@ pub mod caller;
 mod compat;
 pub mod connection;
 mod console;
-mod do_block;
 pub mod edge;
 pub mod flight;
 pub mod handle;

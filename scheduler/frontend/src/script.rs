@@ -4,6 +4,15 @@ use ancho_core::{
     sql_text::{TransactionWord, Verb, significant, statements, transaction_word},
 };
 
+/// Whether a statement begins, ends or rewinds a transaction block, or needs to be outside one.
+pub(crate) fn controls_block(verb: Verb, sql: &str) -> bool {
+    match verb {
+        Verb::Discard => significant(sql).nth(1).is_some_and(|token| token.is("all")),
+        Verb::Begin | Verb::StartTransaction | Verb::Commit | Verb::End => true,
+        verb => matches!(verb, Verb::Rollback | Verb::Abort | Verb::Savepoint | Verb::Release),
+    }
+}
+
 /// A whole transaction as text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Script {

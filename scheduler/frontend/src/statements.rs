@@ -1,4 +1,6 @@
 //! Statements as both front ends run them: placeholders numbered, parameters bound row by row, rows in edge types.
+mod do_block;
+
 use std::{borrow::Borrow, sync::Arc, time::Duration};
 
 use ancho_core::{
@@ -19,10 +21,10 @@ use futures::{
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use self::do_block::DoBlock;
 use super::{
     binding::{announced_parameters, fit_in_zone, parameters_in_zone, parameters_without_zone},
     caller::{Caller, RequestId},
-    do_block::DoBlock,
     edge::{announced_schema, edge_stream, keeping_origins},
     handle::StatementHandle,
     named,

@@ -16,7 +16,7 @@ use super::{
     tag::Tag,
 };
 use crate::{
-    block::{Block, Deallocate, deallocates},
+    block::{Deallocate, deallocates},
     handle::StatementHandle,
     metrics::{Measured, StatementMeter},
     positions::moved,
@@ -25,7 +25,7 @@ use crate::{
 
 pub(super) enum Statement {
     Empty,
-    /// For [`Block::control`].
+    /// For [`Block::control`](crate::block::Block::control).
     Control(String),
     Deallocate(Deallocate, String),
     Copy(Box<CopyStatement>),
@@ -64,7 +64,7 @@ impl Connection {
     /// `sql` is one statement, and `declared` has the OIDs of its first parameters. One of several begins a transaction.
     pub(super) async fn prepare(&mut self, sql: &str, declared: &[u32], is_one_of_several: bool) -> Result<Statement> {
         let verb = Verb::of(sql);
-        if Block::controls(verb, sql) {
+        if crate::script::controls_block(verb, sql) {
             return Ok(Statement::Control(sql.to_owned()));
         }
         self.block.check()?;

@@ -147,7 +147,7 @@ impl<'a> Run<'a> {
 
     async fn prepare(self, statements: &Statements, sql: &str) -> Result<StatementHandle> {
         let verb = Verb::of(sql);
-        if verb == Verb::Do || crate::block::Block::controls(verb, sql) {
+        if verb == Verb::Do || crate::script::controls_block(verb, sql) {
             return Err(Error::unsupported(format!("{} is not supported in a DO block", verb.keywords())));
         }
         let prepared = unless_cancelled(statements, statements.prepare(sql, Some(self.transaction.to_owned()))).await?;
