@@ -263,7 +263,7 @@ impl Settings {
         let wanted = if name.eq_ignore_ascii_case("time_zone") { "timezone" } else { name };
         let of_postgresql = || postgresql::find(&wanted.to_ascii_lowercase()).map(|parameter| parameter.name);
         Self::names().find(|known| known.eq_ignore_ascii_case(wanted)).or_else(of_postgresql).ok_or_else(|| {
-            Error::invalid(format!("unknown setting {name:?}; the main ones are {}", VARIABLE.join(", ")))
+            Error::invalid(format!("unknown setting {name:?}; try one of {}", VARIABLE.join(", ")))
                 .in_postgresql(Refinement::UnknownObject)
         })
     }
