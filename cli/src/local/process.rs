@@ -27,7 +27,9 @@ fn stat(pid: u32) -> Option<(char, u64)> {
     let (_, fields) = text.rsplit_once(')')?;
     let mut fields = fields.split_whitespace();
     let state = fields.next()?.chars().next()?;
-    Some((state, fields.nth(18)?.parse().ok()?))
+    // The main thread is a zombie before the others have ended, and they keep the ports and locks.
+    let has_other_threads = fields.nth(16)?.parse::<u32>().ok()? > 1;
+    Some((if has_other_threads { 'R' } else { state }, fields.nth(1)?.parse().ok()?))
 }
 
 /// Whether the process runs that had this id when it started at `started`.
