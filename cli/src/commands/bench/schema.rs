@@ -80,6 +80,7 @@ async fn measure(args: &Args, access: Access) -> anyhow::Result<Findings> {
     let results = [
         ("policies", bench.policies(access).await),
         ("changes of columns", bench.column_changes().await),
+        ("changes between writes", bench.migrations().await),
         ("USING", bench.conversions().await),
     ];
     for (section, result) in results {
@@ -112,9 +113,9 @@ struct Bench<'a> {
 
 impl Bench<'_> {
     /// Reports the first run of both sides, and the medians of the others with the aim.
-    fn compare(&mut self, name: &str, peer: &'static str, [ours, theirs]: &[Vec<f64>; 2], aim: f64) {
+    fn compare(&mut self, name: &str, peer: &'static str, [ours, theirs]: &[Vec<f64>; 2], aim: Option<f64>) {
         self.findings.cost(&format!("{name}, first run"), "ms", ours[0], (peer, theirs[0]), None);
-        self.findings.cost(name, "ms", percentile(&ours[1..], 50), (peer, percentile(&theirs[1..], 50)), Some(aim));
+        self.findings.cost(name, "ms", percentile(&ours[1..], 50), (peer, percentile(&theirs[1..], 50)), aim);
     }
 
     /// One user is restricted by a policy. The other one has a policy that admits all rows, and writes the filter.
@@ -142,19 +143,21 @@ impl Bench<'_> {
             for (side, (engine, filter)) in sides.iter_mut().enumerate() {
                 let scan = format!("SELECT sum(amount) FROM large WHERE amount < {}{filter}", 1000 + run);
                 scans[side].push(milliseconds(expect_integers(engine, &scan, &[sum])).await?);
-                let look_up = async {
-                    for n in run * KEYS..(run + 1) * KEYS {
-                        let id = (n * 7919 % visible + 1) * TENANTS;
-                        let sql = format!("SELECT id FROM large WHERE id = {id}{filter}");
-                        expect_integers(engine, &sql, &[id]).await?;
-                    }
-                    anyhow::Ok(())
-                };
-                lookups[side].push(milliseconds(look_up).await?);
+            }
+            // Each look-up has a key of its own, so that neither side warms a cache for the other.
+            let mut totals = [0.0; 2];
+            for (n, side) in (2 * KEYS * run..2 * KEYS * (run + 1)).zip([0, 1].into_iter().cycle()) {
+                let (engine, filter) = &mut sides[side];
+                let id = (n * 7919 % visible + 1) * TENANTS;
+                let sql = format!("SELECT id FROM large WHERE id = {id}{filter}");
+                totals[side] += milliseconds(expect_integers(engine, &sql, &[id])).await?;
+            }
+            for (times, total) in lookups.iter_mut().zip(totals) {
+                times.push(total);
             }
         }
-        self.compare("a scan under a policy", "the written filter", &scans, 1.1);
-        self.compare(&format!("{KEYS} look-ups under a policy"), "the written filter", &lookups, 1.1);
+        self.compare("a scan under a policy", "the written filter", &scans, Some(1.1));
+        self.compare(&format!("{KEYS} look-ups under a policy"), "the written filter", &lookups, Some(1.1));
         Ok(())
     }
 
@@ -188,6 +191,24 @@ impl Bench<'_> {
         self.in_transaction("large", &list(|n| format!("DROP c{n}"))).await.map(drop)
     }
 
+    /// Changes of columns whose transaction also writes, as migrations do.
+    async fn migrations(&mut self) -> anyhow::Result<()> {
+        const MIGRATION: &str = "BEGIN; UPDATE {t} SET a = 1 WHERE id = 1; ALTER TABLE {t} ADD b INT, ALTER a TYPE BIGINT; \
+             UPDATE {t} SET a = 5000000000, b = 2 WHERE id = 2; COMMIT";
+        let mut times = [vec![], vec![]];
+        for _ in 0..=self.args.repeat {
+            for (table, times) in ["large", "small"].into_iter().zip(&mut times) {
+                self.in_transaction(table, "ADD a INT").await?;
+                times.push(milliseconds(self.admin.update(&MIGRATION.replace("{t}", table))).await?);
+                let sum = format!("SELECT (sum(a) + sum(b))::bigint FROM {table} WHERE id <= 2");
+                expect_integers(&mut self.admin, &sum, &[5_000_000_003]).await?;
+                self.in_transaction(table, "DROP a, DROP b").await?;
+            }
+        }
+        self.compare("add and widen between two writes", "the small table", &times, None);
+        Ok(())
+    }
+
     /// Converts a column to strings and back in turns.
     async fn conversions(&mut self) -> anyhow::Result<()> {
         let mut times = [vec![], vec![]];
@@ -198,7 +219,7 @@ impl Bench<'_> {
             let convert = format!("ALTER TABLE large ALTER amount TYPE {to} USING amount::{to}");
             times[0].push(milliseconds(self.admin.update(&convert)).await?);
         }
-        self.compare("a change of type with USING", "CREATE TABLE AS", &times, 1.3);
+        self.compare("a change of type with USING", "CREATE TABLE AS", &times, Some(1.3));
         let same = "SELECT count(*) FROM large WHERE amount::int = id % 1000";
         expect_integers(&mut self.admin, same, &[self.args.rows]).await
     }
