@@ -549,7 +549,7 @@ impl StatementContext {
         let settings = Arc::new(settings);
         session.config_mut().set_extension(Arc::new(self.connection(Arc::clone(&settings))));
         SessionValues { user, schema, setting: Box::new(move |name| settings.get(name)) }.register(&mut session)?;
-        self.register_effects(&mut session)?;
+        session.config_mut().set_extension(Arc::new(self.effects()));
         if let Some(held) = &self.held {
             held.register(&mut session)?;
         }

@@ -8,6 +8,7 @@
 //! * [`logical`] – logical plans
 //! * [`decorrelate`] – correlated subqueries
 //! * `dialect` – PostgreSQL's values, types and column names
+//! * `on_demand` – functions that are bound to one statement
 //! * [`limits`] – bounds on a statement's size, depth and planning time
 pub mod ast;
 mod bind;
@@ -17,6 +18,8 @@ pub mod decorrelate;
 pub mod dialect;
 pub mod limits;
 pub mod logical;
+#[doc(hidden)]
+pub mod on_demand;
 pub mod parse;
 pub mod passes;
 pub mod redact;

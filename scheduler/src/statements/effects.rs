@@ -1,10 +1,10 @@
 //! The list of the functions with side effects, and how a statement calls them.
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use ancho_common::error::{Error, ErrorKind, Result};
 use ancho_planner::catalog::effects::{self, Declaration};
+use ancho_sql::on_demand::OnDemand;
 use arrow::array::{ArrayRef, new_null_array};
-use datafusion::execution::SessionState;
 use futures::{FutureExt, future::BoxFuture};
 
 use crate::context::StatementContext;
@@ -34,17 +34,25 @@ pub(crate) struct Call {
     pub(crate) rows: usize,
 }
 
+fn all() -> impl Iterator<Item = &'static Effect> {
+    ALL.iter().copied().flatten()
+}
+
 impl StatementContext {
-    pub(crate) fn register_effects(&self, session: &mut SessionState) -> Result<()> {
+    /// The functions as an extension of a session, which binds one to this statement when it is called.
+    pub(crate) fn effects(&self) -> OnDemand {
+        static NAMES: LazyLock<Vec<&'static str>> =
+            LazyLock::new(|| all().map(|effect| effect.declaration.name).collect());
         let statement = Arc::new(self.clone());
-        for effect in ALL.iter().copied().flatten() {
+        let make = move |name: &str| {
+            let effect = all().find(|effect| effect.declaration.name == name)?;
             let (statement, name) = (Arc::clone(&statement), effect.declaration.name);
             let body = move |arguments: Vec<ArrayRef>, rows: usize| {
                 run(effect, Call { statement: Arc::clone(&statement), name, arguments, rows }).boxed()
             };
-            effects::register(session, &effect.declaration, Box::new(body))?;
-        }
-        Ok(())
+            Some(effects::function(&effect.declaration, Box::new(body)))
+        };
+        OnDemand { names: NAMES.as_slice(), make: Box::new(make) }
     }
 }
 

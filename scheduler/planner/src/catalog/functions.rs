@@ -14,6 +14,7 @@ use ancho_control::state::{
 };
 use ancho_semantics::functions::quoting::quote_ident;
 use ancho_sql::{
+    on_demand::has_scalar_function,
     parse::{parse_unlocated, parse_with},
     passes::{self, FoundFunction, SqlFunction, reference_of},
 };
@@ -276,7 +277,7 @@ pub fn called(session: &SessionState, node: &mut impl Walk) -> Vec<Arc<Function>
 /// Whether a function of the session or of the catalog has this name, or Ancho may write it into a statement.
 #[must_use]
 pub fn is_built_in(session: &SessionState, name: &str) -> bool {
-    session.scalar_functions().contains_key(name)
+    has_scalar_function(session, name)
         || session.aggregate_functions().contains_key(name)
         || session.window_functions().contains_key(name)
         || session.higher_order_functions().contains_key(name)

@@ -35,6 +35,7 @@ use super::{
 use crate::{
     ast::{shorthands, time_forms, versions},
     dialect::calls::extract,
+    on_demand,
     syntax::{self, contains, plain},
 };
 
@@ -66,8 +67,7 @@ pub(super) fn parameter_names(function: &str, own: &str, at: usize) -> [String; 
 impl Binder<'_> {
     /// A scalar function that every session has.
     pub(super) fn function(&self, name: &str) -> Result<Arc<ScalarUDF>> {
-        let found = self.session.scalar_functions().get(name).cloned();
-        found.ok_or_else(|| self.unknown_function(name).into())
+        on_demand::scalar_function(self.session, name).ok_or_else(|| self.unknown_function(name).into())
     }
 
     pub(super) fn call(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
@@ -88,8 +88,8 @@ impl Binder<'_> {
         if let Some(bound) = self.enum_function(&name, call, scope)? {
             return Ok(bound);
         }
-        let bound = if let Some(function) = self.session.scalar_functions().get(&name) {
-            self.scalar(&name, function, call, scope)?
+        let bound = if let Some(function) = on_demand::scalar_function(self.session, &name) {
+            self.scalar(&name, &function, call, scope)?
         } else if let Some(bound) = self.over_rows(&name, call, scope)? {
             bound
         } else if let Ok(full) = table_name(&call.name)
@@ -191,11 +191,11 @@ impl Binder<'_> {
     pub(super) fn unknown_function(&self, name: &str) -> Error {
         let session = self.session;
         let known = session.scalar_functions().keys().chain(session.aggregate_functions().keys());
-        let similar =
-            known.chain(session.window_functions().keys()).filter(|own| *own != name && is_misspelling(name, own));
+        let known = known.chain(session.window_functions().keys()).map(String::as_str);
+        let known = known.chain(on_demand::names(session).iter().copied());
+        let similar = known.filter(|own| *own != name && is_misspelling(name, own));
         let equivalent = EQUIVALENTS.iter().find(|(other, _)| *other == name).map(|(_, own)| *own);
-        let advice =
-            equivalent.or_else(|| similar.min().map(String::as_str)).map(|own| format!("; did you mean {own}?"));
+        let advice = equivalent.or_else(|| similar.min()).map(|own| format!("; did you mean {own}?"));
         let lacks_over = session.window_functions().contains_key(name);
         let advice = if lacks_over { Some("; a window function needs OVER".to_owned()) } else { advice };
         let message = format!("function {name} does not exist{}", advice.unwrap_or_default());

@@ -19,7 +19,10 @@ use super::{
     search::item,
     select::Clauses,
 };
-use crate::syntax::{binary, function, string};
+use crate::{
+    on_demand::has_scalar_function,
+    syntax::{binary, function, string},
+};
 
 /// Most columns that `PIVOT` makes.
 const MAX_COLUMNS: usize = 1000;
@@ -105,7 +108,7 @@ impl Binder<'_> {
         let ast::Expr::Function(call @ ast::Function { over: None, .. }) = call else {
             return invalid(Condition::Grouping, format!("PIVOT takes calls of aggregates, not {call}"));
         };
-        if self.session.scalar_functions().contains_key(&call.name.to_string().to_lowercase()) {
+        if has_scalar_function(self.session, &call.name.to_string().to_lowercase()) {
             return invalid(Condition::Grouping, format!("PIVOT takes calls of aggregates, not {call}"));
         } else if columns.len() != values.len() {
             return invalid(Condition::Syntax, format!("each value of PIVOT must have {} parts", columns.len()));

@@ -24,7 +24,7 @@ use super::{
     query::Role,
     scope::{Relation, of_names, project, table_name},
 };
-use crate::{dialect::input_order, logical::text_types};
+use crate::{dialect::input_order, logical::text_types, on_demand::plan_in_datafusion};
 
 /// What is special about the rows of an `INSERT`.
 #[derive(Debug, Clone, Copy, Default)]
@@ -46,7 +46,7 @@ impl Binder<'_> {
     pub(super) async fn statement(&mut self, statement: Statement, is_for_client: bool) -> Result<LogicalPlan> {
         let sql = match statement {
             Statement::Statement(sql) => sql,
-            other => return Ok(self.session.statement_to_plan(other).await?),
+            other => return Ok(plan_in_datafusion(self.session, other).await?),
         };
         if let Sql::CreateTable(create) = sql.as_ref() {
             create.columns.iter().try_for_each(|column| check_decimals(&column.data_type).at(|| column.name.span))?;
@@ -59,7 +59,7 @@ impl Binder<'_> {
             Sql::Insert(insert) => self.insert(&insert).at(|| insert.span()),
             Sql::CreateTable(create) if create.query.is_some() => self.create_table(create).await,
             other => {
-                let plan = self.session.statement_to_plan(Statement::Statement(Box::new(other))).await?;
+                let plan = plan_in_datafusion(self.session, Statement::Statement(Box::new(other))).await?;
                 Ok(text_types::described(plan)?)
             }
         }
@@ -155,7 +155,7 @@ impl Binder<'_> {
         }
         let definition = Statement::Statement(Box::new(Sql::CreateTable(create)));
         let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(mut table)) =
-            self.session.statement_to_plan(definition).await?
+            plan_in_datafusion(self.session, definition).await?
         else {
             return unsupported("this form of CREATE TABLE");
         };

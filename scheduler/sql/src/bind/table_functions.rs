@@ -40,6 +40,7 @@ use crate::{
         time_forms,
     },
     dialect::numbers::{is_int, text_of, type_of, widened},
+    on_demand::has_scalar_function,
     syntax::{contains, function, plain_arguments, string},
 };
 
@@ -246,7 +247,7 @@ impl Binder<'_> {
         (own_name, names): (&str, &[ast::TableAliasColumnDef]),
         scope: &Scope<'_>,
     ) -> Result<Relation> {
-        let is_scalar = self.session.scalar_functions().contains_key(name)
+        let is_scalar = has_scalar_function(self.session, name)
             || self.defined_function(&TableReference::bare(name), written.len())?.is_some();
         let (rows, defaults) = if returns_rows(name) {
             let columns = set_functions::columns(name, &Vec::from_iter((1..=written.len()).map(argument)))?;

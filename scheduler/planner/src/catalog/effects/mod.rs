@@ -17,7 +17,6 @@ use ancho_common::{
 use arrow::{array::ArrayRef, datatypes::DataType};
 use datafusion::{
     error::Result as DfResult,
-    execution::{FunctionRegistry, SessionState},
     logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
     physical_expr::{PhysicalExpr, ScalarFunctionExpr},
 };
@@ -37,16 +36,9 @@ pub struct Declaration {
 /// Gets one array for each argument and the number of rows, and returns one value for each row.
 pub type Body = Box<dyn Fn(Vec<ArrayRef>, usize) -> BoxFuture<'static, Result<ArrayRef>> + Send + Sync>;
 
-/// Gives a session the function. A call blocks its thread, so the future of `body` must end when the statement does.
-///
-/// # Errors
-/// Never; the library's signature allows it.
-pub fn register(session: &mut SessionState, declaration: &'static Declaration, body: Body) -> Result<()> {
-    session.register_udf(Arc::new(function(declaration, body)))?;
-    Ok(())
-}
-
-fn function(declaration: &'static Declaration, body: Body) -> ScalarUDF {
+/// A call of it blocks its thread, so the future of `body` must end when the statement does.
+#[must_use]
+pub fn function(declaration: &'static Declaration, body: Body) -> ScalarUDF {
     let signature = match declaration.forms {
         [[]] => Signature::nullary(Volatility::Volatile),
         _ => Signature::user_defined(Volatility::Volatile),
