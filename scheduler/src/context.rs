@@ -25,7 +25,7 @@ use ancho_planner::{
         files::FileTables,
         loads::RunningLoads,
         past::{PastTables, Refusal},
-        postgres::{Connection, connection::Setting},
+        postgres::Connection,
         scope::Scope,
         session_functions::SessionValues,
     },
@@ -503,10 +503,6 @@ impl StatementContext {
     }
 
     fn connection(&self, settings: Arc<Settings>) -> Connection {
-        let row = |listed: listing::Listed| {
-            let listing::Listed { name, value, default, vartype, unit, range, labels, is_read_only } = listed;
-            Setting { name, value, default, vartype, unit, range, labels, is_read_only }
-        };
         let (registry, viewer) = (self.registry.clone(), self.viewer());
         let backends = move || {
             let (registry, viewer) = (registry.clone(), viewer.clone());
@@ -514,7 +510,7 @@ impl StatementContext {
         };
         Connection {
             process_id: self.request.session.as_ref().map(Session::process_id),
-            settings: Box::new(move || listing::all(&settings).into_iter().map(row).collect()),
+            settings: Box::new(move || listing::all(&settings)),
             backends: Box::new(backends),
         }
     }

@@ -1,21 +1,10 @@
 //! The settings as `pg_settings` lists them.
+use ancho_core::postgres::Setting;
+
 use super::{
     postgresql::{self, Effect},
     settings::Settings,
 };
-
-/// One setting. Numbers are in its unit.
-#[derive(Debug, Default)]
-pub struct Listed {
-    pub name: &'static str,
-    pub value: String,
-    pub default: String,
-    pub vartype: &'static str,
-    pub unit: Option<&'static str>,
-    pub range: Option<(&'static str, &'static str)>,
-    pub labels: Option<Vec<&'static str>>,
-    pub is_read_only: bool,
-}
 
 /// A name in the case that PostgreSQL shows.
 #[must_use]
@@ -25,27 +14,27 @@ pub fn spelled(name: &str) -> &str {
 
 /// All but the custom ones, by name.
 #[must_use]
-pub fn all(settings: &Settings) -> Vec<Listed> {
+pub fn all(settings: &Settings) -> Vec<Setting> {
     let defaults = settings.defaults();
     let own = Settings::names().filter(|name| postgresql::find(name).is_none());
     let own = own.filter_map(|name| {
         let (value, default) = (settings.get(name).ok()?, defaults.get(name).ok()?);
         let milliseconds = |text: &str| super::values::duration(text).unwrap_or_default().as_millis().to_string();
         let listed =
-            Listed { name: spelled(name), is_read_only: super::settings::is_read_only(name), ..Listed::default() };
+            Setting { name: spelled(name), is_read_only: super::settings::is_read_only(name), ..Setting::default() };
         Some(if name.ends_with("_timeout") {
             let (value, default) = (milliseconds(&value), milliseconds(&default));
-            Listed { value, default, vartype: "integer", unit: Some("ms"), range: Some(("0", "2147483647")), ..listed }
+            Setting { value, default, vartype: "integer", unit: Some("ms"), range: Some(("0", "2147483647")), ..listed }
         } else {
             let vartype = match default.as_str() {
                 "on" | "off" => "bool",
                 number if number.parse::<i32>().is_ok() => "integer",
                 _ => "string",
             };
-            Listed { value, default, vartype, ..listed }
+            Setting { value, default, vartype, ..listed }
         })
     });
-    let others = postgresql::all().iter().map(|parameter| Listed {
+    let others = postgresql::all().iter().map(|parameter| Setting {
         name: parameter.name,
         value: settings.other(parameter.name).unwrap_or(parameter.default).to_owned(),
         default: parameter.default.to_owned(),
@@ -55,7 +44,7 @@ pub fn all(settings: &Settings) -> Vec<Listed> {
         labels: parameter.labels(),
         is_read_only: parameter.effect == Effect::ReadOnly,
     });
-    let mut all: Vec<Listed> = own.chain(others).collect();
+    let mut all: Vec<Setting> = own.chain(others).collect();
     all.sort_by_cached_key(|listed| listed.name.to_ascii_lowercase());
     all
 }

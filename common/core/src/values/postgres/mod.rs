@@ -5,12 +5,14 @@ mod decode;
 mod encode;
 mod origin;
 mod print;
+mod setting;
 mod types;
 
 pub use self::{
     decode::{Decoder, Value},
     encode::{Encoder, with_length},
     origin::Origin,
+    setting::Setting,
     types::{Base, PgType},
 };
 use crate::runtime::error::{Condition, Error, Refinement, Result};

@@ -1,7 +1,7 @@
 //! What the catalog shows of sessions: `pg_settings`, `pg_stat_activity` and `pg_locks`.
 use std::{collections::BTreeSet, net::SocketAddr};
 
-use ancho_common::error::Result;
+use ancho_common::{error::Result, postgres::Setting};
 use ancho_control::state::locks::{Lock, LockTarget};
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use futures::future::BoxFuture;
@@ -23,18 +23,6 @@ pub struct Connection {
     pub settings: Box<dyn Fn() -> Vec<Setting> + Send + Sync>,
     /// The sessions of all schedulers.
     pub backends: Box<dyn Fn() -> BoxFuture<'static, Result<Vec<Backend>>> + Send + Sync>,
-}
-
-/// A row of `pg_settings`. Numbers are in its unit.
-pub struct Setting {
-    pub name: &'static str,
-    pub value: String,
-    pub default: String,
-    pub vartype: &'static str,
-    pub unit: Option<&'static str>,
-    pub range: Option<(&'static str, &'static str)>,
-    pub labels: Option<Vec<&'static str>>,
-    pub is_read_only: bool,
 }
 
 /// A session.
