@@ -15,30 +15,28 @@ use crate::statements::effects::{Call, Effect};
 
 const KEYS: &[&[DataType]] = &[&[DataType::Int64], &[DataType::Int32, DataType::Int32]];
 
-/// PostgreSQL's `void` is an empty string.
-const fn waiting(name: &'static str) -> Effect {
-    Effect { declaration: Declaration { name, forms: KEYS, returns: DataType::Utf8 }, run: lock }
+type Run = fn(Call) -> BoxFuture<'static, Result<ArrayRef>>;
+
+/// A function that returns PostgreSQL's `void`, which is an empty string.
+const fn void(name: &'static str, run: Run) -> Effect {
+    Effect { declaration: Declaration { name, forms: KEYS, returns: DataType::Utf8 }, run }
 }
 
-const fn trying(name: &'static str) -> Effect {
-    Effect { declaration: Declaration { name, forms: KEYS, returns: DataType::Boolean }, run: lock }
-}
-
-const fn unlocking(name: &'static str) -> Effect {
-    Effect { declaration: Declaration { name, forms: KEYS, returns: DataType::Boolean }, run: unlock }
+const fn boolean(name: &'static str, run: Run) -> Effect {
+    Effect { declaration: Declaration { name, forms: KEYS, returns: DataType::Boolean }, run }
 }
 
 pub(crate) static EFFECTS: &[Effect] = &[
-    waiting("pg_advisory_lock"),
-    waiting("pg_advisory_lock_shared"),
-    waiting("pg_advisory_xact_lock"),
-    waiting("pg_advisory_xact_lock_shared"),
-    trying("pg_try_advisory_lock"),
-    trying("pg_try_advisory_lock_shared"),
-    trying("pg_try_advisory_xact_lock"),
-    trying("pg_try_advisory_xact_lock_shared"),
-    unlocking("pg_advisory_unlock"),
-    unlocking("pg_advisory_unlock_shared"),
+    void("pg_advisory_lock", |call| Box::pin(lock(call, LockMode::Exclusive, Scope::Session))),
+    void("pg_advisory_lock_shared", |call| Box::pin(lock(call, LockMode::Share, Scope::Session))),
+    void("pg_advisory_xact_lock", |call| Box::pin(lock(call, LockMode::Exclusive, Scope::Transaction))),
+    void("pg_advisory_xact_lock_shared", |call| Box::pin(lock(call, LockMode::Share, Scope::Transaction))),
+    boolean("pg_try_advisory_lock", |call| Box::pin(try_lock(call, LockMode::Exclusive, Scope::Session))),
+    boolean("pg_try_advisory_lock_shared", |call| Box::pin(try_lock(call, LockMode::Share, Scope::Session))),
+    boolean("pg_try_advisory_xact_lock", |call| Box::pin(try_lock(call, LockMode::Exclusive, Scope::Transaction))),
+    boolean("pg_try_advisory_xact_lock_shared", |call| Box::pin(try_lock(call, LockMode::Share, Scope::Transaction))),
+    boolean("pg_advisory_unlock", |call| unlock(call, LockMode::Exclusive)),
+    boolean("pg_advisory_unlock_shared", |call| unlock(call, LockMode::Share)),
     Effect {
         declaration: Declaration { name: "pg_advisory_unlock_all", forms: &[&[]], returns: DataType::Utf8 },
         run: unlock_all,
@@ -56,37 +54,35 @@ fn target(call: &Call, row: usize) -> Option<LockTarget> {
     }
 }
 
-fn mode(call: &Call) -> LockMode {
-    if call.name.ends_with("_shared") { LockMode::Share } else { LockMode::Exclusive }
+async fn lock(call: Call, mode: LockMode, scope: Scope) -> Result<ArrayRef> {
+    let results = take_each(&call, mode, scope, true).await?;
+    Ok(Arc::new(results.iter().map(|result| result.map(|_| "")).collect::<StringArray>()))
 }
 
-fn lock(call: Call) -> BoxFuture<'static, Result<ArrayRef>> {
-    let scope = if call.name.contains("_xact_") { Scope::Transaction } else { Scope::Session };
-    let waits = !call.name.starts_with("pg_try_");
-    Box::pin(async move {
-        let mut results = Vec::with_capacity(call.rows);
-        for row in 0..call.rows {
-            let Some(target) = target(&call, row) else {
-                results.push(None);
-                continue;
-            };
-            let taken = call.statement.take_lock((target, mode(&call)), scope, waits).await?;
-            if let Some(transaction) = call.statement.transaction().filter(|_| taken == Taken::Now) {
-                transaction.note_lock(true);
-            }
-            results.push(Some(taken != Taken::Not));
-        }
-        let values: ArrayRef = match waits {
-            true => Arc::new(results.iter().map(|result| result.map(|_| "")).collect::<StringArray>()),
-            false => Arc::new(BooleanArray::from(results)),
+async fn try_lock(call: Call, mode: LockMode, scope: Scope) -> Result<ArrayRef> {
+    Ok(Arc::new(BooleanArray::from(take_each(&call, mode, scope, false).await?)))
+}
+
+/// For each row, whether the session now holds its lock.
+async fn take_each(call: &Call, mode: LockMode, scope: Scope, waits: bool) -> Result<Vec<Option<bool>>> {
+    let mut results = Vec::with_capacity(call.rows);
+    for row in 0..call.rows {
+        let Some(target) = target(call, row) else {
+            results.push(None);
+            continue;
         };
-        Ok(values)
-    })
+        let taken = call.statement.take_lock((target, mode), scope, waits).await?;
+        if let Some(transaction) = call.statement.transaction().filter(|_| taken == Taken::Now) {
+            transaction.note_lock(true);
+        }
+        results.push(Some(taken != Taken::Not));
+    }
+    Ok(results)
 }
 
-fn unlock(call: Call) -> BoxFuture<'static, Result<ArrayRef>> {
+fn unlock(call: Call, mode: LockMode) -> BoxFuture<'static, Result<ArrayRef>> {
     Box::pin(async move {
-        let (statement, mode) = (&call.statement, mode(&call));
+        let statement = &call.statement;
         let session = statement.lock_owner();
         let results = (0..call.rows).map(|row| {
             let wanted = (target(&call, row)?, mode);
