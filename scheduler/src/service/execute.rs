@@ -7,7 +7,6 @@ use ancho_common::{
     compute::{Compute, task},
     error::{Error, ErrorKind, Result},
 };
-use ancho_control::state::locks::LockMode;
 use ancho_frontend::{
     caller::Caller,
     service::{Operation, Outcome, Request},
@@ -208,13 +207,9 @@ impl SchedulerSql {
             self.plan_and_run(&run.statement, request, operation, draws).instrument(run.log_span()).boxed()
         };
         let ordinary = move |operation: Operation| ordinary_with(operation, None);
-        let mode =
-            if matches!(operation, Operation::Update(_)) { LockMode::RowExclusive } else { LockMode::AccessShare };
         match operation {
             // A transaction has its own view of the tables, and so has a part of a result.
             _ if transaction.is_some() || context.part.is_some() => ordinary(operation),
-            // Only the ordinary path waits for `LOCK TABLE`.
-            _ if self.engine.node().state().locks().on_tables(mode).next().is_some() => ordinary(operation),
             Operation::Update(_) if context.settings.is_read_only() => ordinary(operation),
             Operation::Split(_) | Operation::Ingest(..) => ordinary(operation),
             Operation::Prepare => Box::pin(async move {

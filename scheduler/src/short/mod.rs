@@ -22,7 +22,7 @@ use ancho_common::{
     recorder::Handles,
     sql_text::{Shape, Text, Verb, after_word},
 };
-use ancho_control::state::ClusterState;
+use ancho_control::state::{ClusterState, locks::LockMode};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
@@ -60,6 +60,12 @@ pub(crate) fn describe_metrics() {
 fn count(kind: &'static str) {
     static COUNTERS: Handles<&str, Counter> = Handles::empty();
     COUNTERS.get(kind, || counter!(STATEMENTS, "kind" => kind)).increment(1);
+}
+
+/// Whether `LOCK TABLE` excludes a statement from one of its tables. Only the ordinary path waits for that.
+fn is_locked(basis: &Basis, state: &ClusterState, shape: &Shape) -> bool {
+    let mode = if shape.verb == Verb::Select { LockMode::AccessShare } else { LockMode::RowExclusive };
+    state.locks().on_tables(mode).any(|(locked, _)| basis.own_tables(state).iter().any(|table| table.id == locked))
 }
 
 /// What short paths run on.
@@ -103,11 +109,17 @@ impl Runner {
         }
         let state = node.linearizable().await?;
         if let Some(entry) = cached.filter(|entry| entry.basis.holds_on(&state)) {
+            if is_locked(&entry.basis, &state, shape) {
+                return Ok(None);
+            }
             context.notices.add_all(&entry.notices);
             return Ok(entry.plan.clone().zip(Some(state)));
         }
         let work = |engine| examine(engine, shape.parameterized(), Arc::clone(&state));
         let Ok(Some((basis, template))) = Box::pin(self.plan(context, &shape.sql, work)).await else { return Ok(None) };
+        if is_locked(&basis, &state, shape) {
+            return Ok(None);
+        }
         let template = template.map(Arc::new);
         // A template has its `OFFSET`, but a shape is declined for all pages at once.
         let of_all_pages = shape.key_of_all_pages.as_deref().filter(|_| template.is_none());

@@ -135,9 +135,24 @@ fn changes_by_key_do_what_the_ordinary_path_does() {
         assert_eq!(changed, ["1 1 2.50 new", "20 -2 2.25 it's", "22 NULL 2.50 NEW", "60 -2 4.00 x"]);
         a_request_is_applied_once(&paths).await?;
         concurrent_changes_lose_nothing(&cluster.client(0)?).await?;
+        only_a_locked_table_loses_its_short_path(&paths).await?;
         a_timeout_ends_the_look_up(&paths).await?;
         cluster.stop().await
     });
+}
+
+async fn only_a_locked_table_loses_its_short_path(paths: &Paths<'_>) -> Result<()> {
+    const LOCKED: &str = "DELETE FROM @.c WHERE a = 'none' AND b = 1";
+    paths.check(LOCKED, None, Ok(0), SHORT).await?;
+    let holder = paths.cluster.client(0)?.begin().await?;
+    holder.update("LOCK TABLE a.c, b.c").await?;
+    for client in [&paths.short, &paths.ordinary] {
+        client.update("SET lock_timeout = '20ms'").await?;
+    }
+    paths.check("DELETE FROM @.t WHERE k = -1", None, Ok(0), SHORT).await?;
+    paths.check(LOCKED, None, Err("55P03"), ORDINARY).await?;
+    holder.commit().await?;
+    paths.check(LOCKED, None, Ok(0), SHORT).await
 }
 
 async fn lists_and_parameters(paths: &Paths<'_>) -> Result<()> {

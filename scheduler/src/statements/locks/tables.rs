@@ -4,7 +4,7 @@
 //! statements cost nothing more while no table is locked, and `LOCK TABLE` does not wait for open writes: their commits
 //! wait for it.
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     sync::Arc,
     time::Duration,
 };
@@ -15,7 +15,7 @@ use ancho_common::{
     sql_text::{Group, Text, Verb},
 };
 use ancho_control::state::{
-    ClusterState, Privilege, TableName,
+    ClusterState, Privilege, Table, TableName,
     locks::{LockMode, LockTarget},
     lookup::existing,
 };
@@ -76,15 +76,21 @@ impl LockTables {
 }
 
 /// The table of this name, or those that the view of this name reads.
-fn tables_of(state: &ClusterState, name: &TableName) -> BTreeSet<TableId> {
-    let (mut tables, mut seen, mut next) = (BTreeSet::new(), BTreeSet::new(), vec![name]);
-    while let Some(name) = next.pop() {
-        if seen.insert(name) {
-            tables.extend(state.table(name).map(|table| table.id));
-            next.extend(state.view(name).into_iter().flat_map(|view| &view.reads));
-        }
-    }
-    tables
+fn tables_of<'a>(state: &'a ClusterState, name: &TableName) -> Result<Vec<&'a Arc<Table>>> {
+    let views = state.views_below([name])?;
+    let names: BTreeSet<&TableName> = views.iter().flat_map(|view| &view.reads).chain([name]).collect();
+    Ok(names.into_iter().filter_map(|name| state.table(name)).collect())
+}
+
+/// The runs of letters, digits and underscores, in lower case. No quoting of a name changes them.
+fn words(text: &str) -> impl Iterator<Item = String> {
+    text.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty()).map(str::to_lowercase)
+}
+
+/// False only if a statement cannot name any of these tables or views.
+fn may_name<'a>(sql: &str, mut names: impl Iterator<Item = &'a TableName>) -> bool {
+    let written: HashSet<String> = words(sql).collect();
+    names.any(|name| words(&name.table).all(|word| written.contains(&word)))
 }
 
 /// The strongest mode that a statement of this kind may imply.
@@ -125,8 +131,11 @@ impl StatementContext {
             // The former holder may have dropped or replaced the table.
             loop {
                 let state = self.state_for_locks().await?;
-                self.check_may_lock(&state, &name, *mode)?;
-                let Some(id) = tables_of(&state, &name).into_iter().find(|id| !locked.contains(id)) else { break };
+                let tables = tables_of(&state, &name)?;
+                self.check_may_lock(&state, &name, &tables, *mode)?;
+                let Some(id) = tables.iter().map(|table| table.id).filter(|id| !locked.contains(id)).min() else {
+                    break;
+                };
                 // A dump takes weak locks one by one, and must keep its snapshot.
                 let renews = mode.conflicts_with(LockMode::RowExclusive) || self.is_locked(&state, id, *mode);
                 let taken = self.take_lock((LockTarget::Table(id), *mode), Scope::Transaction, *waits).await?;
@@ -152,7 +161,13 @@ impl StatementContext {
         if self.sees_own_definitions() { self.state().await } else { self.node().linearizable().await }
     }
 
-    fn check_may_lock(&self, state: &ClusterState, name: &TableName, mode: LockMode) -> Result<()> {
+    fn check_may_lock(
+        &self,
+        state: &ClusterState,
+        name: &TableName,
+        tables: &[&Arc<Table>],
+        mode: LockMode,
+    ) -> Result<()> {
         if state.view(name).is_none() {
             existing(state, name)?;
         }
@@ -163,8 +178,7 @@ impl StatementContext {
         };
         let access = self.access(state)?;
         // A view locks the tables that it reads.
-        let tables = tables_of(state, name).into_iter().filter_map(|id| state.tables.get(&id));
-        let inner = tables.map(|table| &table.name).filter(|_| mode != LockMode::AccessShare);
+        let inner = tables.iter().map(|table| &table.name).filter(|_| mode != LockMode::AccessShare);
         for name in inner.chain([name]) {
             if !others.iter().any(|other| access.holds(*other, name)) {
                 access.require(needed, name)?;
@@ -173,15 +187,37 @@ impl StatementContext {
         Ok(())
     }
 
+    /// The tables that other sessions have locked against a mode.
+    fn locked_by_others(&self, state: &ClusterState, mode: LockMode) -> BTreeSet<TableId> {
+        let is_own = |session| self.lock_owner().is_some_and(|own| owner(&own) == session);
+        let others = state.locks().on_tables(mode).filter(|(_, lock)| !is_own(lock.request.session));
+        others.map(|(table, _)| table).collect()
+    }
+
     fn is_locked(&self, state: &ClusterState, table: TableId, mode: LockMode) -> bool {
-        let own = self.lock_owner().as_ref().map(owner);
-        state.locks().on_tables(mode).any(|(locked, lock)| locked == table && Some(lock.request.session) != own)
+        self.locked_by_others(state, mode).contains(&table)
+    }
+
+    /// Whether a statement may use a table that another session has locked. It need not be parsed to tell.
+    fn may_wait(&self, sql: &Text, strongest: LockMode) -> bool {
+        let state = self.node().state();
+        let locked = self.locked_by_others(&state, strongest);
+        if locked.is_empty() {
+            return false;
+        }
+        // DDL may name an index in place of its table, and a transaction may have its own names.
+        if strongest > LockMode::RowExclusive || self.sees_own_definitions() {
+            return true;
+        }
+        let tables: BTreeSet<TableName> =
+            locked.iter().filter_map(|id| state.tables.get(id)).map(|table| table.name.clone()).collect();
+        may_name(sql, tables.iter().chain(&state.dependent_views(&tables)))
     }
 
     /// Waits before a statement while another session has locked one of its tables against it.
     pub(crate) async fn await_table_locks(&self, sql: &Text, is_query: bool) -> Result<()> {
         let Some(strongest) = strongest_mode(sql.verb(), is_query) else { return Ok(()) };
-        if self.node().state().locks().on_tables(strongest).next().is_none() || self.request.session.is_none() {
+        if self.request.session.is_none() || !self.may_wait(sql, strongest) {
             return Ok(());
         }
         let wait = async {
@@ -212,8 +248,8 @@ impl StatementContext {
                 let Some((name, mode)) = implied(&need, sql.verb(), strongest) else { continue };
                 // Changing a view leaves its tables alone.
                 if mode == LockMode::AccessShare || state.view(name).is_none() {
-                    for table in tables_of(state, name) {
-                        let known: &mut LockMode = modes.entry(table).or_insert(mode);
+                    for table in tables_of(state, name)? {
+                        let known: &mut LockMode = modes.entry(table.id).or_insert(mode);
                         *known = mode.max(*known);
                     }
                 }
@@ -241,5 +277,23 @@ impl StatementContext {
         let written = written.into_iter().map(|table| (table, LockMode::RowExclusive));
         let displaced = displaced.into_iter().map(|table| (table, LockMode::AccessExclusive));
         self.take_implied(written.chain(displaced).collect()).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_found_in_any_case_and_quoting() {
+        for (sql, table, is_found) in [
+            ("SELECT * FROM public.Orders", "orders", true),
+            (r#"SELECT * FROM"a ""B"" c""#, r#"a "B" c"#, true),
+            ("DELETE FROM ÄRGER", "ärger", true),
+            (r#"TABLE "+""#, "+", true),
+            ("SELECT total FROM orders_2", "orders", false),
+        ] {
+            assert_eq!(may_name(sql, [TableName::public(table)].iter()), is_found, "{sql}");
+        }
     }
 }
