@@ -32,6 +32,7 @@ pub(crate) mod policies;
 mod positions;
 pub(crate) mod prepare;
 mod query;
+mod reading;
 mod replay;
 mod resume;
 pub(crate) mod roles;

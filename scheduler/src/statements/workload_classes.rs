@@ -1,6 +1,5 @@
 //! The statements about workload classes.
 use ancho_common::{
-    dialect::folded,
     error::{Error, Result},
     machine::parse_size,
     release::ClusterVersion,
@@ -14,7 +13,7 @@ use ancho_control::{
     },
 };
 use ancho_frontend::session::Settings;
-use ancho_sql::parse::statement::{after_keywords, end, expect, takes};
+use ancho_sql::parse::statement::{after_keywords, end, expect, identifier, takes};
 use datafusion::logical_expr::sqlparser::{parser::Parser, tokenizer::Token};
 use futures::future::BoxFuture;
 
@@ -74,11 +73,6 @@ pub(super) fn assignment(text: &Text) -> Result<ClassChange> {
     after_keywords(text, |parser| {
         read(parser).map_err(|_| Error::invalid("write ALTER USER name SET workload_class = class | DEFAULT"))
     })
-}
-
-fn identifier(parser: &mut Parser<'_>) -> Result<String, String> {
-    let next = parser.peek_token().token;
-    parser.parse_identifier().map(|name| folded(&name)).map_err(|_| format!("a name is needed, not {next}"))
 }
 
 fn sign(parser: &mut Parser<'_>, token: &Token) -> Result<(), String> {

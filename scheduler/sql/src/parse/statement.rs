@@ -1,6 +1,6 @@
 //! Parses a client's statement, tokenized once: in sqlparser's grammar, or by a reader for one of Ancho's own.
 use ancho_core::{
-    dialect::{tokens, with_dialect},
+    dialect::{folded, tokens, with_dialect},
     error::{Condition, Error, Result},
     sql_text::Text,
 };
@@ -86,6 +86,12 @@ pub fn string(parser: &mut Parser<'_>, what: &str) -> Result<String, String> {
         Token::SingleQuotedString(text) => Ok(text),
         other => Err(format!("{what} in quotes is needed, not {other}")),
     }
+}
+
+/// Takes a name, which is in lower case unless it is quoted.
+pub fn identifier(parser: &mut Parser<'_>) -> Result<String, String> {
+    let next = parser.peek_token().token;
+    parser.parse_identifier().map(|name| folded(&name)).map_err(|_| format!("a name is needed, not {next}"))
 }
 
 pub fn table(parser: &mut Parser<'_>) -> Result<ObjectName, String> {

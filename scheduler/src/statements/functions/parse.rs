@@ -3,7 +3,7 @@ use std::collections::HashSet;
 
 use ancho_common::{
     dialect::{SqlDialect, folded},
-    error::{Condition, Culprit, Error, Result},
+    error::{Culprit, Error, Result},
     limits::too_large,
     sql_text::{Text, Verb, position_of, significant},
 };
@@ -15,16 +15,14 @@ use ancho_sql::{
     ignored::note,
     parse::statement::{after_keywords, end, expect, takes},
 };
-use datafusion::{
-    error::DataFusionError,
-    logical_expr::sqlparser::{
-        ast::{DataType, ExactNumberInfo},
-        parser::{Parser, ParserError},
-        tokenizer::{Span, Token},
-    },
+use datafusion::logical_expr::sqlparser::{
+    ast::{DataType, ExactNumberInfo},
+    parser::Parser,
+    tokenizer::{Span, Token},
 };
 
 use super::{FunctionStatement, Target, places::Places};
+use crate::statements::reading::{syntax, unreadable};
 
 #[rustfmt::skip]
 const PSEUDO_TYPES: [&str; 8] = [
@@ -65,14 +63,6 @@ fn split_at_return(sql: &str) -> (&str, Option<(&str, usize)>) {
     let end = last.start + last.text.len();
     let value = sql[word.start + word.text.len()..end].trim_start();
     (&sql[..word.start], Some((value, end - value.len())))
-}
-
-fn unreadable(error: ParserError) -> Error {
-    DataFusionError::from(error).into()
-}
-
-fn syntax(why: impl Into<String>) -> Error {
-    Error::invalid(why).with(Condition::Syntax)
 }
 
 fn unsupported(what: &str) -> Error {
@@ -301,7 +291,7 @@ mod tests {
             parsed(&format!("{head}{}'", "x".repeat(bytes - head.len() - 1)))
         };
         of_size(32 << 10).unwrap();
-        assert!(of_size((32 << 10) + 1).unwrap_err().has_condition(Condition::LimitExceeded));
+        assert!(of_size((32 << 10) + 1).unwrap_err().has_condition(ancho_common::error::Condition::LimitExceeded));
     }
 
     #[test]

@@ -27,15 +27,17 @@ use futures::FutureExt;
 
 use super::{
     edit,
-    reading::{end, identifier, list, name, object, parameters, syntax, words},
     tuning::{Options, index_options},
 };
 use crate::{
     context::StatementContext,
-    statements::constraints::{
-        alter::add_index,
-        declare::{Declared, Rule, check_name, free_name},
-        text::to_sql,
+    statements::{
+        constraints::{
+            alter::add_index,
+            declare::{Declared, Rule, check_name, free_name},
+            text::to_sql,
+        },
+        reading::{end, identifier, list, name, object, parameters, unreadable, words},
     },
 };
 
@@ -86,7 +88,7 @@ impl CreateIndex {
             note("TABLESPACE");
             name(parser)?;
         }
-        let predicate = if takes(parser, "WHERE") { Some(parser.parse_expr().map_err(syntax)?) } else { None };
+        let predicate = if takes(parser, "WHERE") { Some(parser.parse_expr().map_err(unreadable)?) } else { None };
         end(parser)?;
         if form.keys.len() + form.included.len() > MAX_COLUMNS {
             return Err(Error::invalid(format!("an index may have {MAX_COLUMNS} columns")).at(span));
@@ -230,7 +232,7 @@ fn key(parser: &mut Parser<'_>, columns: &mut Vec<Ident>) -> Result<Key> {
     // As an expression, a column with the name of a type or function might be misread.
     let mut value = match (parser.peek_token().token, parser.peek_nth_token(1).token) {
         (Token::Word(_), Token::Word(_) | Token::Comma | Token::RParen) => Expr::Identifier(identifier(parser)?),
-        _ => parser.parse_expr().map_err(syntax)?,
+        _ => parser.parse_expr().map_err(unreadable)?,
     };
     let mut collation = if takes(parser, "COLLATE") { Some(object(parser)?) } else { None };
     if let Expr::Collate { expr, collation: name } = value {

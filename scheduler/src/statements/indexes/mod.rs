@@ -1,6 +1,5 @@
 //! Statements about indexes, comments on them and on constraints, and clauses that only tune PostgreSQL.
 mod create;
-mod reading;
 pub(super) mod tuning;
 
 use std::sync::Arc;
@@ -26,7 +25,6 @@ use futures::FutureExt;
 
 use self::{
     create::CreateIndex,
-    reading::{end, expected, name, object, words},
     tuning::{Options, Tuning, index_options},
 };
 use super::{
@@ -35,6 +33,7 @@ use super::{
         alter::{drop_index, unchanged},
         declare::check_name,
     },
+    reading::{end, expected, name, object, words},
 };
 use crate::context::StatementContext;
 

@@ -18,7 +18,7 @@ use datafusion::logical_expr::sqlparser::{
     tokenizer::Token,
 };
 
-use super::reading::{bad_value, expected, is_at_end, name, parameters, value};
+use crate::statements::reading::{bad_value, expected, is_at_end, name, parameters, value};
 
 const OF_INDEXES: [&str; 7] = [
     "fillfactor",

@@ -12,13 +12,10 @@ use ancho_sql::{
     ignored::note,
     parse::statement::{after_keywords, end, expect, takes},
 };
-use datafusion::{
-    error::DataFusionError,
-    logical_expr::sqlparser::{
-        ast::{DataType, ObjectName},
-        parser::{Parser, ParserError},
-        tokenizer::Token,
-    },
+use datafusion::logical_expr::sqlparser::{
+    ast::{DataType, ObjectName},
+    parser::Parser,
+    tokenizer::Token,
 };
 
 use super::{
@@ -26,18 +23,13 @@ use super::{
     enums::EnumAction,
     sequences::{Ownership, SequenceOptions},
 };
-use crate::statements::constraints::identity::set_options;
+use crate::statements::{
+    constraints::identity::set_options,
+    reading::{self, syntax, unreadable},
+};
 
 const MODIFIERS: [&str; 6] = ["ON", "TEMP", "TEMPORARY", "LOCAL", "GLOBAL", "UNLOGGED"];
 const OPTIONS: [&str; 9] = ["as", "cache", "cycle", "increment", "maxvalue", "minvalue", "owned", "restart", "start"];
-
-fn unreadable(error: ParserError) -> Error {
-    DataFusionError::from(error).into()
-}
-
-fn syntax(why: impl Into<String>) -> Error {
-    Error::invalid(why).with(Condition::Syntax)
-}
 
 impl ObjectStatement {
     /// `None` for a statement about something else.
@@ -101,8 +93,8 @@ fn statement(
             let text = if takes(parser, "NULL") { None } else { Some(string(parser)?) };
             Action::Comment(text.filter(|text| !text.is_empty()))
         }
-        _ if takes(parser, "RENAME TO") => Action::RenameTo(identifier(parser)?),
-        _ if takes(parser, "SET SCHEMA") => Action::SetSchema(identifier(parser)?),
+        _ if takes(parser, "RENAME TO") => Action::RenameTo(reading::name(parser)?),
+        _ if takes(parser, "SET SCHEMA") => Action::SetSchema(reading::name(parser)?),
         (_, Kind::Sequence) if takes(parser, "SET LOGGED") || takes(parser, "SET UNLOGGED") => {
             note("LOGGED or UNLOGGED");
             Action::AlterSequence(SequenceOptions::default())
@@ -114,10 +106,6 @@ fn statement(
         (_, Kind::Type) => Action::Enum(change_of_labels(parser)?),
     };
     Ok(ObjectStatement { kind, names: all, is_optional, action })
-}
-
-fn identifier(parser: &mut Parser<'_>) -> Result<String> {
-    parser.parse_identifier().map(|name| folded(&name)).map_err(unreadable)
 }
 
 fn string(parser: &mut Parser<'_>) -> Result<String> {

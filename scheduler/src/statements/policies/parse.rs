@@ -1,12 +1,11 @@
 //! The syntax of the statements about row security. Conditions are kept as they are written.
 use ancho_common::{
-    dialect::folded,
     error::{Condition, Error, Result},
     sql_text::{Text, Token as Word, Verb, significant},
 };
 use ancho_control::state::policies::{PolicyAction, PolicyCommand};
 use ancho_planner::catalog::{names::Names, object_name};
-use ancho_sql::parse::statement::{after_keywords, end, expect, table, takes};
+use ancho_sql::parse::statement::{after_keywords, end, expect, identifier, table, takes};
 use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser, tokenizer::Token};
 
 use super::{Clauses, Form, PolicyStatement, condition::offset};
@@ -56,10 +55,6 @@ fn switch(parser: &mut Parser<'_>) -> Read<(ObjectName, bool, Form)> {
             return Ok((name, if_exists, Form::Ready(PolicyAction::Switch { is_enabled, is_forced })));
         }
     }
-}
-
-fn identifier(parser: &mut Parser<'_>) -> Read<String> {
-    parser.parse_identifier().map(|name| folded(&name)).map_err(|error| error.to_string())
 }
 
 fn policy(parser: &mut Parser<'_>, verb: Verb, sql: &str) -> Read<(ObjectName, bool, Form)> {

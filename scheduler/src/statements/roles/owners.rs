@@ -13,7 +13,7 @@ use ancho_control::state::{
 };
 use ancho_planner::catalog::names::Names;
 use ancho_sql::parse::statement::{after_keywords, end, expect, takes};
-use datafusion::logical_expr::sqlparser::parser::{Parser, ParserError};
+use datafusion::logical_expr::sqlparser::parser::Parser;
 use futures::FutureExt;
 
 use super::{
@@ -27,6 +27,7 @@ use crate::{
     statements::{
         catalog::{relation, schema_name},
         functions::{Target, parse::target},
+        reading::unreadable,
         statement::Statement,
     },
 };
@@ -72,10 +73,6 @@ pub enum Object {
 
 fn syntax(why: impl Into<String>) -> Error {
     Error::invalid(why).with(Condition::Syntax)
-}
-
-fn unreadable(error: ParserError) -> Error {
-    datafusion::error::DataFusionError::from(error).into()
 }
 
 impl OwnerStatement {

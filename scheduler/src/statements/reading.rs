@@ -1,4 +1,4 @@
-//! The pieces of syntax that statements about indexes and tuning share.
+//! The pieces of syntax that the readers of statements share.
 use ancho_common::{
     dialect::folded,
     error::{Condition, Error, Result},
@@ -13,12 +13,16 @@ use datafusion::{
     },
 };
 
-pub(super) fn syntax(error: ParserError) -> Error {
+pub(super) fn unreadable(error: ParserError) -> Error {
     DataFusionError::from(error).into()
 }
 
+pub(super) fn syntax(why: impl Into<String>) -> Error {
+    Error::invalid(why).with(Condition::Syntax)
+}
+
 pub(super) fn expected<T>(parser: &Parser<'_>, what: &str) -> Result<T> {
-    parser.expected(what, parser.peek_token()).map_err(syntax)
+    parser.expected(what, parser.peek_token()).map_err(unreadable)
 }
 
 pub(super) fn words(parser: &mut Parser<'_>, words: &str) -> Result<()> {
@@ -26,7 +30,7 @@ pub(super) fn words(parser: &mut Parser<'_>, words: &str) -> Result<()> {
 }
 
 pub(super) fn identifier(parser: &mut Parser<'_>) -> Result<Ident> {
-    parser.parse_identifier().map_err(syntax)
+    parser.parse_identifier().map_err(unreadable)
 }
 
 pub(super) fn name(parser: &mut Parser<'_>) -> Result<String> {
@@ -34,7 +38,7 @@ pub(super) fn name(parser: &mut Parser<'_>) -> Result<String> {
 }
 
 pub(super) fn object(parser: &mut Parser<'_>) -> Result<ObjectName> {
-    parser.parse_object_name(false).map_err(syntax)
+    parser.parse_object_name(false).map_err(unreadable)
 }
 
 pub(super) fn is_at_end(parser: &mut Parser<'_>) -> bool {
@@ -48,12 +52,12 @@ pub(super) fn end(parser: &mut Parser<'_>) -> Result<()> {
 
 /// Items in parentheses.
 pub(super) fn list<T>(parser: &mut Parser<'_>, mut item: impl FnMut(&mut Parser<'_>) -> Result<T>) -> Result<Vec<T>> {
-    parser.expect_token(&Token::LParen).map_err(syntax)?;
+    parser.expect_token(&Token::LParen).map_err(unreadable)?;
     let mut items = vec![item(parser)?];
     while parser.consume_token(&Token::Comma) {
         items.push(item(parser)?);
     }
-    parser.expect_token(&Token::RParen).map_err(syntax)?;
+    parser.expect_token(&Token::RParen).map_err(unreadable)?;
     Ok(items)
 }
 
