@@ -2,7 +2,6 @@
 use ancho_common::{
     error::{Error, Result},
     release::ClusterVersion,
-    sql_text::quoted_identifier,
 };
 use ancho_control::state::{ClusterState, TableName};
 use ancho_frontend::caller::Caller;
@@ -40,9 +39,8 @@ impl StatementContext {
                     rows += engine.truncate(one, caller).await?;
                 }
                 for name in others {
-                    let (schema, table) = (quoted_identifier(&name.schema), quoted_identifier(&name.table));
                     let restart = if truncate.restarts_identity() { "RESTART IDENTITY" } else { "" };
-                    rows += engine.run_nested(&format!("TRUNCATE {schema}.{table} {restart}"), caller).await?;
+                    rows += engine.run_nested(&format!("TRUNCATE {} {restart}", name.quoted()), caller).await?;
                     engine.request.notices.add(format!("truncate cascades to table {name}"));
                 }
                 Ok::<u64, Error>(rows)

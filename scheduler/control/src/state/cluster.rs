@@ -8,6 +8,7 @@ use ancho_core::{
     release::ClusterVersion,
     snapshot::Served,
     spec::{SNAPSHOT_MODE, acceleration::CHANGES_MODE, settings::IN_MEMORY},
+    sql_text::quoted_identifier,
 };
 use arrow::datatypes::SchemaRef;
 use serde::{Deserialize, Serialize};
@@ -128,6 +129,13 @@ impl TableName {
     /// A table of the schema `public`.
     pub fn public(table: impl Into<String>) -> Self {
         Self { schema: "public".into(), table: table.into() }
+    }
+
+    /// As SQL, with its schema.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn quoted(&self) -> String {
+        format!("{}.{}", quoted_identifier(&self.schema), quoted_identifier(&self.table))
     }
 }
 

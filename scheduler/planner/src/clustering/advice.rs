@@ -90,7 +90,6 @@ fn obstacle(table: &Table, columns: &[String], reorders: &[Reorder]) -> Option<S
 
 /// Names are quoted and qualified, so that it means the same in every session.
 fn statement(table: &Table, columns: &[String]) -> String {
-    let (schema, name) = (quoted_identifier(&table.name.schema), quoted_identifier(&table.name.table));
     let columns: Vec<String> = columns.iter().map(|column| quoted_identifier(column)).collect();
-    format!("ALTER TABLE {schema}.{name} CLUSTER BY ({})", columns.join(", "))
+    format!("ALTER TABLE {} CLUSTER BY ({})", table.name.quoted(), columns.join(", "))
 }

@@ -2,7 +2,6 @@
 use ancho_common::{
     error::{Error, Result},
     spec::{DatasetSpec, query::StoredQuery},
-    sql_text::quoted_identifier,
 };
 use ancho_control::state::{ClusterState, TableName};
 use serde_json::Value;
@@ -36,7 +35,7 @@ fn declared_query(spec: &DatasetSpec) -> Option<StoredQuery> {
     let remote = spec.source.remote().filter(|_| spec.is_query())?;
     Some(spec.query().unwrap_or_else(|| {
         let parent = TableName::of_dataset(remote.target().trim());
-        let sql = format!("SELECT * FROM {}.{}", quoted_identifier(&parent.schema), quoted_identifier(&parent.table));
+        let sql = format!("SELECT * FROM {}", parent.quoted());
         StoredQuery { sql, ..StoredQuery::default() }
     }))
 }

@@ -160,8 +160,8 @@ async fn rows(attempt: &Attempt, former: &Table, rewrite: &Rewrite, rules: &Tabl
 
 /// Selects the values that come from the former rows.
 fn query(former: &Table, values: &[Value]) -> Result<datafusion::sql::parser::Statement> {
-    let (schema, table) = (quoted_identifier(&former.name.schema), quoted_identifier(&former.name.table));
-    let mut query = parse_query(&format!("SELECT 1 AS one FROM {schema}.{table} AS {table}"))?;
+    let (table, alias) = (former.name.quoted(), quoted_identifier(&former.name.table));
+    let mut query = parse_query(&format!("SELECT 1 AS one FROM {table} AS {alias}"))?;
     let read = values.iter().filter_map(|value| match value {
         Value::Stored(column) => Some(ast::Expr::Identifier(Ident::with_quote('"', column))),
         Value::Computed(value) => Some(ast::Expr::clone(value)),

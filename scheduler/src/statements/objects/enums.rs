@@ -44,10 +44,6 @@ fn check_new(own: &EnumType, label: &str) -> Result<()> {
         .refined(Refinement::DuplicateObject))
 }
 
-fn full_name(name: &TableName) -> String {
-    format!("{}.{}", quoted_identifier(&name.schema), quoted_identifier(&name.table))
-}
-
 /// Whether stored SQL has a label as a string, or in the text of an array.
 fn spells(sql: &str, label: &str) -> bool {
     let whole = literal(label);
@@ -212,12 +208,12 @@ impl Run<'_> {
             tables.iter().filter(|(table, _)| table.is_materialized_view()).map(|(table, _)| table.name.clone());
         for view in Vec::from_iter(state.views_naming_enum(own.id).into_iter().chain(stored)) {
             let kind = if state.view(&view).is_some() { "VIEW" } else { "MATERIALIZED VIEW" };
-            self.run_sql(&format!("DROP {kind} IF EXISTS {} CASCADE", full_name(&view))).await?;
+            self.run_sql(&format!("DROP {kind} IF EXISTS {} CASCADE", view.quoted())).await?;
         }
         for (table, columns) in tables.iter().filter(|(table, _)| !table.is_materialized_view()) {
             for column in columns {
                 self.engine.request.notices.add(format!("drop cascades to column {column} of table {}", table.name));
-                let (table, column) = (full_name(&table.name), quoted_identifier(column));
+                let (table, column) = (table.name.quoted(), quoted_identifier(column));
                 self.run_sql(&format!("ALTER TABLE {table} DROP COLUMN {column} CASCADE")).await?;
             }
         }
