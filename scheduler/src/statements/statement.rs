@@ -430,7 +430,9 @@ fn is_tree(options: &ExplainStatementOptions) -> Result<bool> {
 }
 
 fn unknown_format(name: impl std::fmt::Display) -> Error {
-    Error::unsupported(format!("EXPLAIN FORMAT {name} is not offered; INDENT and TREE are, and EXPLAIN (FORMAT JSON)"))
+    Error::unsupported(format!(
+        "EXPLAIN FORMAT {name} is not supported; INDENT and TREE are, and EXPLAIN (FORMAT JSON)"
+    ))
 }
 
 /// The parser's error, except where it would suggest formats of `EXPLAIN` that are refused, too.

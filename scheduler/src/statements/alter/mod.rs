@@ -66,10 +66,10 @@ enum Progress {
 }
 
 impl AlterTable {
-    /// Sorts out what is offered.
+    /// Sorts out what is supported.
     ///
     /// # Errors
-    /// `Unsupported`, with the forms that are offered.
+    /// `Unsupported`, with the forms that are supported.
     pub fn parse(alter: ast::AlterTable) -> Result<Self> {
         if alter.on_cluster.is_some() || alter.location.is_some() || alter.table_type.is_some() {
             return Err(parse::not_supported());

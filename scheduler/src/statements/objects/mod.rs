@@ -128,9 +128,7 @@ impl Run<'_> {
 
     /// A sequence of a column is a part of its table.
     fn check_table(&self, state: &ClusterState, table: &TableName) -> Result<()> {
-        let access = self.engine.access(state)?;
-        access.require(Privilege::Alter, table)?;
-        state.check_whole_table(&access, table, "ALTER")
+        Need::Table(Privilege::Alter, table.clone()).check(&self.engine.access(state)?, state, self.engine.dialect())
     }
 
     fn check_owner(&self, state: &ClusterState, object: &Owned) -> Result<()> {
