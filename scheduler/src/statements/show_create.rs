@@ -203,7 +203,7 @@ pub(super) fn column(field: &Field) -> String {
 }
 
 /// The SQL type that is stored as exactly this Arrow type, except that clients see `Utf8` and its views as one.
-fn sql_type(data_type: &DataType) -> Option<String> {
+pub(super) fn sql_type(data_type: &DataType) -> Option<String> {
     let nested = |field: &Field| sql_type(field.data_type()).filter(|_| field.is_nullable());
     match data_type {
         DataType::Boolean

@@ -24,7 +24,7 @@ use datafusion::{
 };
 
 use super::{
-    alter::AlterTable,
+    alter::{AlterTable, Further},
     catalog::CatalogStatement,
     copy::Copy,
     dml::{self, Change},
@@ -197,7 +197,7 @@ impl Statement {
             }
             Verb::Alter => match AlterTable::partition_by(text, names)? {
                 Some(alter) => Ok(Self::AlterTable(Box::new(alter))),
-                None => Self::parse_standard(text, names),
+                None => Self::parse_alter(text, names),
             },
             Verb::Create | Verb::Drop if functions::is_about_function(text) => {
                 functions::statement(text, names).map(|statement| Self::Function(Box::new(statement)))
@@ -214,6 +214,15 @@ impl Statement {
                 .and_then(|()| super::explain_json::parse(text, |sql| Self::parse_standard(sql, names))),
             _ => Self::parse_standard(text, names),
         }
+    }
+
+    fn parse_alter(sql: &str, names: &Names<'_>) -> Result<Self> {
+        let Some((tree, further)) = Further::read(sql)? else { return Self::parse_standard(sql, names) };
+        let mut statement = Self::classify(tree, names)?;
+        if let Self::AlterTable(alter) = &mut statement {
+            further.add_to(alter)?;
+        }
+        Ok(statement)
     }
 
     /// A statement in sqlparser's grammar.

@@ -33,6 +33,11 @@ fn a_script_gives_the_answers_of_postgresql() {
 }
 
 #[test]
+fn rarer_forms_give_the_answers_of_postgresql() {
+    run(compare(include_str!("alter_forms.sql")));
+}
+
+#[test]
 fn a_list_of_changes_is_one_version_and_rewrites_no_file() {
     run(async {
         let _turn = turns::shared().await?;
@@ -64,6 +69,16 @@ fn a_list_of_changes_is_one_version_and_rewrites_no_file() {
             (one, "SELECT count(*), count(b), max(length(k)) FROM t", "50020|25000|90"),
             (one, "OPTIMIZE TABLE t", ""),
             (one, "SELECT count(*) FROM t WHERE b IS NULL", "25020"),
+            // Unlike PostgreSQL, and as in release 0.2.0.
+            (one, "CREATE VIEW v AS SELECT c0, c1 FROM t", ""),
+            (one, "ALTER TABLE t ALTER c1 TYPE BIGINT", ""),
+            (one, "ALTER TABLE t DROP c0", ""),
+            (one, "SELECT max(c1) FROM v", "!42703"),
+            (one, "ALTER TABLE t ADD c0 INT", ""),
+            (one, "SELECT max(c1) FROM v", "1"),
+            (one, "ALTER TABLE t INHERIT u", "!0A000"),
+            (one, "ALTER TABLE t ADD d INT, ADD CONSTRAINT c EXCLUDE (b WITH =)", "!0A000"),
+            (one, "ALTER TABLE t ATTACH PARTITION u FOR VALUES IN (1)", "!0A000"),
         ])
         .await?;
         cluster.stop().await

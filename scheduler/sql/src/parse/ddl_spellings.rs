@@ -40,9 +40,13 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
     if creates_table {
         blank_placement(&mut words);
     }
-    if creates_table || matches!(words.as_slice(), [alter, table, ..] if is(alter, &["alter"]) && is(table, &["table"]))
-    {
+    let alters_table = matches!(words.as_slice(), [alter, table, ..] if is(alter, &["alter"]) && is(table, &["table"]));
+    if alters_table {
+        blank_descendants(&mut words[2..]);
+    }
+    if creates_table || alters_table {
         blank_index_parameters(&mut words);
+        blank_column_clauses(&mut words);
     }
     match words.as_mut_slice() {
         [comment, .., text] if is(comment, &["comment"]) => {
@@ -78,6 +82,41 @@ fn blank_placement(words: &mut [&mut Token]) {
             _ => continue,
         };
         note(clause);
+        *words[at - 1] = BLANK;
+        *words[at] = BLANK;
+    }
+}
+
+/// Removes the `*` after the name of a table, or the parentheses of `ONLY (name)`. No table inherits from another.
+fn blank_descendants(words: &mut [&mut Token]) {
+    let has = |at: usize, token: &Token| words.get(at).is_some_and(|word| **word == *token);
+    let start = words.iter().take_while(|word| is(word, &["if", "exists", "only"])).count();
+    let is_enclosed = start > 0 && is(words[start - 1], &["only"]) && has(start, &Token::LParen);
+    let mut end = start + usize::from(is_enclosed) + 1;
+    while has(end, &Token::Period) {
+        end += 2;
+    }
+    if has(end, if is_enclosed { &Token::RParen } else { &Token::Mul }) {
+        *words[end] = BLANK;
+        if is_enclosed {
+            *words[start] = BLANK;
+        }
+    }
+}
+
+/// Removes `NO INHERIT` after a `CHECK`, and `COMPRESSION` after the type of a column.
+fn blank_column_clauses(words: &mut [&mut Token]) {
+    for at in 2..words.len() {
+        let (before, first, second) = (&*words[at - 2], &*words[at - 1], &*words[at]);
+        let is_elsewhere = matches!(before, Token::LParen | Token::Comma | Token::Period)
+            || is(before, &["set", "add", "column", "exists", "select", "from", "join"]);
+        if *before == Token::RParen && is(first, &["no"]) && is(second, &["inherit"]) {
+            note("NO INHERIT");
+        } else if !is_elsewhere && is(first, &["compression"]) && is(second, &["pglz", "lz4"]) {
+            note("COMPRESSION");
+        } else {
+            continue;
+        }
         *words[at - 1] = BLANK;
         *words[at] = BLANK;
     }

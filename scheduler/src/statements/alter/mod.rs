@@ -1,6 +1,6 @@
 //! `ALTER TABLE`.
 //!
-//! * [`parse`] – the actions of a statement
+//! * [`parse`] – the actions of a statement; [`list`] reads those that sqlparser does not know
 //! * [`plan`] – what they do to the columns, as one command or one copy; [`new_column`] and [`types`] are its larger parts
 //! * [`rewrite`] and [`copy`] – the definition of a copy, and its rows
 //! * [`views`] and [`view_text`] – the views that a rename or a drop concerns; [`policies`] – the same for row policies
@@ -8,6 +8,7 @@
 //! A statement that needs more than one command runs as a transaction. Only a single new constraint or column is instead
 //! added in steps, which let other writers go on.
 mod copy;
+mod list;
 mod new_column;
 mod options;
 mod parse;
@@ -19,14 +20,16 @@ mod types;
 mod view_text;
 mod views;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
     error::{Error, ErrorKind, Refinement, Result},
     release::ClusterVersion,
     sql_text::Text,
 };
-use ancho_control::state::{ClusterState, Command, ObjectChange, Table, TableName, definitions::Step};
+use ancho_control::state::{
+    ClusterState, Command, ObjectChange, Table, TableName, definitions::Step, policies::PolicyChange,
+};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{federation::check_stores_rows, names::Names, object_name};
 use datafusion::logical_expr::sqlparser::ast::{self, Ident, ObjectName, Spanned};
@@ -34,18 +37,20 @@ use futures::{FutureExt, future::BoxFuture};
 
 use self::parse::Action;
 pub(crate) use self::{
+    list::Further,
     parse::{NewColumn, is_immediate},
     plan::{Plan, check_change},
     rewrite::Rewrite,
 };
 use super::{
-    cluster_by::cluster_by, constraints::validate::table_of, indexes::IndexStatement, partition_by::PartitionBy,
+    cluster_by::cluster_by,
+    constraints::validate::table_of,
+    indexes::IndexStatement,
+    partition_by::PartitionBy,
     positions,
+    roles::{OwnerStatement, RoleStatement},
 };
-use crate::context::StatementContext;
-
-/// As many as a table of PostgreSQL has columns.
-const MAX_ACTIONS: usize = 1600;
+use crate::{context::StatementContext, permit::Need};
 
 /// An `ALTER TABLE`.
 #[derive(Debug, Clone)]
@@ -57,6 +62,8 @@ pub struct AlterTable {
     actions: Vec<Action>,
     /// The columns that it expects the table to have, as they are written, if it has one action.
     columns: Vec<Ident>,
+    /// Its new name comes from `SET SCHEMA`, so it may be the former one.
+    sets_schema: bool,
 }
 
 /// How far one command has got a statement.
@@ -74,9 +81,6 @@ impl AlterTable {
         if alter.on_cluster.is_some() || alter.location.is_some() || alter.table_type.is_some() {
             return Err(parse::not_supported());
         }
-        if alter.operations.len() > MAX_ACTIONS {
-            return Err(ancho_common::limits::too_large(format!("ALTER TABLE may list {MAX_ACTIONS} changes")));
-        }
         let columns = match alter.operations.as_slice() {
             [only] => parse::expected_columns(only),
             _ => Vec::new(),
@@ -86,13 +90,9 @@ impl AlterTable {
             let span = operation.span();
             actions.push(Action::of(operation).map_err(|error| error.at(span))?);
         }
-        if actions.len() > 1
-            && actions.iter().any(|action| matches!(action, Action::ClusterBy(_) | Action::RenameTable(_)))
-        {
-            return Err(Error::unsupported("RENAME TO and CLUSTER BY must be the only change of an ALTER TABLE"));
-        }
+        parse::check_list(&actions)?;
         parse::sort(&mut actions);
-        Ok(Self { name: alter.name, if_exists: alter.if_exists, actions, columns })
+        Ok(Self { name: alter.name, if_exists: alter.if_exists, actions, columns, sets_schema: false })
     }
 
     /// Sorts out what is supported of `CREATE [UNIQUE] INDEX [name] ON t (a, b)`.
@@ -104,7 +104,7 @@ impl AlterTable {
     }
 
     fn single(name: ObjectName, if_exists: bool, action: Action) -> Self {
-        Self { name, if_exists, actions: vec![action], columns: Vec::new() }
+        Self { name, if_exists, actions: vec![action], columns: Vec::new(), sets_schema: false }
     }
 
     pub(super) fn of_index(statement: IndexStatement) -> Self {
@@ -171,6 +171,9 @@ impl AlterTable {
         let (name, state) = (self.target()?, engine.state().await?);
         if let Some(to) = self.new_name() {
             let (to, if_exists) = (object_name(to)?, self.if_exists);
+            if self.sets_schema && to == name && state.has_relation(&name) {
+                return Ok(0);
+            }
             if !state.has_relation(&name) && state.sequence_named(&name).is_some() && name.schema == to.schema {
                 return super::objects::ObjectStatement::rename_sequence(name, to.table).run(engine, caller).await;
             }
@@ -189,6 +192,20 @@ impl AlterTable {
         if self.actions.len() > 1 {
             state.require(ClusterVersion::V4, "a list of changes in ALTER TABLE")?;
         }
+        // Release 0.2.0 lets a statement on its own drop a column that views use, and programs may replace them afterwards.
+        if engine.dialect().is_postgresql() && (engine.transaction().is_some() || self.actions.len() > 1) {
+            let actions = self.actions.iter().cloned().map(Action::restricted).collect();
+            return Self { actions, ..self.clone() }.change(engine, table, caller).boxed().await;
+        }
+        let warnings = engine.view_warnings(table, &self.actions).boxed().await?;
+        let rows = self.change(engine, table, caller).boxed().await?;
+        for warning in warnings {
+            engine.request.notices.warn(warning);
+        }
+        Ok(rows)
+    }
+
+    async fn change(&self, engine: &StatementContext, table: &Table, caller: &Caller) -> Result<u64> {
         if let [only] = self.actions.as_slice()
             && let Some(rows) = run_online(engine, table, only, caller).boxed().await?
         {
@@ -214,7 +231,8 @@ impl AlterTable {
             } else {
                 let plan = Plan::of(attempt.session(), &state, table, &self.actions).await?;
                 let drops_policy = policies::check(&state, &table.name, &self.actions)?;
-                if !plan.is_one_command() || drops_policy || engine.concerns_views(&state, table, &self.actions) {
+                if !plan.is_one_command() || drops_policy || engine.concerns_views(&state, table, &self.actions, false)
+                {
                     return Ok(Progress::NeedsTransaction);
                 }
                 plan.command(&state)?
@@ -241,7 +259,7 @@ impl AlterTable {
         if policies::check(&state, &table.name, &self.actions)? {
             policies::drop_dependents(engine, (&table.name, &self.actions), caller).boxed().await?;
         }
-        engine.update_views(&state, table, &self.actions).await?;
+        engine.update_views(&state, table, &self.actions, plan.copies).await?;
         for (id, name) in &plan.dropped_foreign_keys {
             engine.defer(Step::ForeignKey { table: *id, name: name.clone(), key: None }).await?;
         }
@@ -306,6 +324,22 @@ async fn run_action(engine: &StatementContext, name: &TableName, action: &Action
                 Some(command) => engine.define(command, caller).boxed().await.map(drop),
                 None => Ok(()),
             }
+        }
+        Action::AlterConstraint { name, traits } => engine.set_deferral(&state, table, name, *traits).boxed().await,
+        Action::Tune(tuning) => {
+            let tune = IndexStatement::Tune { table: name.clone(), if_exists: false, changes: vec![tuning.clone()] };
+            tune.run(engine, caller).boxed().await.map(drop)
+        }
+        Action::Secure(switch) => {
+            state.require(ClusterVersion::V4, "ROW LEVEL SECURITY")?;
+            Need::Policies(name.clone()).check(&engine.access(&state)?, &state, engine.dialect())?;
+            state.check_policy_table(name)?;
+            let change = PolicyChange { table: name.clone(), action: *switch.clone(), settings: BTreeSet::new() };
+            engine.change_policies(&state, change, caller).await
+        }
+        Action::SetOwner(owner) => {
+            let statement = RoleStatement::Owner(OwnerStatement::of_table(name.clone(), owner.clone()));
+            statement.run(engine, None, caller).await.map(drop)
         }
         _ => Err(Error::internal("this change of a table concerns its columns")),
     }

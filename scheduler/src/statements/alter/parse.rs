@@ -3,10 +3,12 @@ use ancho_common::{
     dialect::folded,
     error::{Error, Result},
 };
+use ancho_control::state::policies::PolicyAction;
 use ancho_sql::parse::alter_table::{ALTERATION, COLLATION, CONSTRAINT};
 use datafusion::logical_expr::sqlparser::ast::{
-    self, AlterColumnOperation, AlterTableOperation, ColumnDef, ColumnOption, ConstraintCharacteristics, DropBehavior,
-    ForeignKeyConstraint, Ident, ObjectName, PrimaryKeyConstraint, RenameTableNameKind, SqlOption, TableConstraint,
+    self, AlterColumnOperation, AlterTableOperation, ColumnDef, ColumnOption, ConstraintCharacteristics,
+    ConstraintUsingIndex, DropBehavior, ForeignKeyConstraint, Ident, ObjectName, PrimaryKeyConstraint,
+    RenameTableNameKind, SqlOption, TableConstraint,
 };
 
 use crate::statements::{
@@ -17,10 +19,14 @@ use crate::statements::{
         identity::{self, Alteration},
         options,
     },
-    indexes::IndexStatement,
+    indexes::{IndexStatement, tuning::Tuning},
     partition_by::PartitionBy,
     positions,
+    roles::parse::RoleSpec,
 };
+
+/// As many as a table of PostgreSQL has columns.
+const MAX_ACTIONS: usize = 1600;
 
 /// One of the changes that a statement lists.
 #[derive(Debug, Clone)]
@@ -49,6 +55,12 @@ pub(super) enum Action {
         not_valid: bool,
     },
     AddPrimaryKey(NewKey),
+    /// `ADD UNIQUE` or `PRIMARY KEY` with `USING INDEX`.
+    UseIndex {
+        name: String,
+        index: String,
+        is_primary: bool,
+    },
     AddForeignKey {
         key: Box<ForeignKeyConstraint>,
         not_valid: bool,
@@ -62,7 +74,15 @@ pub(super) enum Action {
         name: String,
         to: String,
     },
+    AlterConstraint {
+        name: String,
+        traits: ConstraintCharacteristics,
+    },
     ValidateConstraint(String),
+    Tune(Tuning),
+    /// A switch of row security.
+    Secure(Box<PolicyAction>),
+    SetOwner(RoleSpec),
     SetOptions(Vec<SqlOption>),
     ClusterBy(Vec<ast::Expr>),
     PartitionBy(PartitionBy),
@@ -90,10 +110,24 @@ pub(super) fn not_supported() -> Error {
     Error::unsupported(
         "of ALTER TABLE these forms are supported: RENAME TO …, ADD COLUMN …, DROP COLUMN …, RENAME COLUMN … TO …, \
          ALTER COLUMN … TYPE … [USING …], ALTER COLUMN … SET or DROP DEFAULT or NOT NULL, \
-         ADD CHECK, UNIQUE, PRIMARY KEY or FOREIGN KEY, DROP, RENAME or VALIDATE CONSTRAINT …, \
+         ADD CHECK, UNIQUE, PRIMARY KEY or FOREIGN KEY, ALTER, DROP, RENAME or VALIDATE CONSTRAINT …, \
          ALTER COLUMN … ADD, SET, RESTART or DROP of an identity, ALTER COLUMN … DROP EXPRESSION, \
-         PARTITION BY (…), CLUSTER BY (…), SET (option = value)",
+         PARTITION BY (…), CLUSTER BY (…), SET (option = value), SET SCHEMA …, OWNER TO …, … ROW LEVEL SECURITY",
     )
+}
+
+/// Checks that actions can be in one statement.
+pub(super) fn check_list(actions: &[Action]) -> Result<()> {
+    if actions.len() > MAX_ACTIONS {
+        return Err(ancho_common::limits::too_large(format!("ALTER TABLE may list {MAX_ACTIONS} changes")));
+    }
+    if actions.len() > 1 && actions.iter().any(|action| matches!(action, Action::ClusterBy(_) | Action::RenameTable(_)))
+    {
+        return Err(Error::unsupported(
+            "RENAME TO, SET SCHEMA and CLUSTER BY must be the only change of an ALTER TABLE",
+        ));
+    }
+    Ok(())
 }
 
 /// The columns that an operation expects the table to have, as they are written.
@@ -154,16 +188,28 @@ impl Action {
                 let columns = plain_columns(&key.columns).ok_or_else(not_supported)?;
                 Self::AddPrimaryKey(NewKey::of(&key, key.name.as_ref(), columns)?)
             }
+            TableConstraint::PrimaryKeyUsingIndex(key) => Self::of_index(&key, true)?,
+            TableConstraint::UniqueUsingIndex(key) => Self::of_index(&key, false)?,
             other => Self::AddConstraint { declared: Declared::of(&other)?.ok_or_else(not_supported)?, not_valid },
         };
         match action {
-            Self::AddPrimaryKey(_) | Self::AddConstraint { declared: Declared { rule: Rule::Unique(_), .. }, .. }
+            Self::AddPrimaryKey(_)
+            | Self::UseIndex { .. }
+            | Self::AddConstraint { declared: Declared { rule: Rule::Unique(_), .. }, .. }
                 if not_valid =>
             {
                 Err(Error::unsupported("only a CHECK or a FOREIGN KEY can be NOT VALID"))
             }
             action => Ok(action),
         }
+    }
+
+    fn of_index(key: &ConstraintUsingIndex, is_primary: bool) -> Result<Self> {
+        if !is_immediate(key.characteristics) {
+            return Err(Error::unsupported("options of a key, such as DEFERRABLE, are not supported"));
+        }
+        let name = folded(key.name.as_ref().unwrap_or(&key.index_name));
+        Ok(Self::UseIndex { name, index: folded(&key.index_name), is_primary })
     }
 
     fn of_column(name: Ident, operation: AlterColumnOperation) -> Result<Self> {
@@ -189,6 +235,14 @@ impl Action {
         })
     }
 
+    /// The same action with PostgreSQL's default for a column that is dropped.
+    pub(super) fn restricted(mut self) -> Self {
+        if let Self::DropColumn { behavior, .. } = &mut self {
+            behavior.get_or_insert(DropBehavior::Restrict);
+        }
+        self
+    }
+
     /// Whether its errors or its effect may reveal stored values.
     pub(super) fn reads_rows(&self) -> bool {
         match self {
@@ -196,6 +250,7 @@ impl Action {
             | Self::ValidateConstraint(_)
             | Self::SetNotNull(_)
             | Self::AddPrimaryKey(_)
+            | Self::UseIndex { is_primary: true, .. }
             | Self::ChangeType { using: Some(_), .. }
             // The keys of partitions are stored values too.
             | Self::PartitionBy(PartitionBy::Set(_)) => true,

@@ -12,7 +12,9 @@ use ancho_common::{
     release::ClusterVersion,
     table_options::TableOptions,
 };
-use ancho_control::state::{ClusterState, Command, GenerationChange, KEY_NAME, Table, alter::keeps_values};
+use ancho_control::state::{
+    ClusterState, Command, GenerationChange, KEY_NAME, Table, alter::keeps_values, details::IndexForm,
+};
 use ancho_planner::catalog::aggregates::check_filters;
 use arrow::datatypes::Field;
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::DropBehavior};
@@ -24,9 +26,9 @@ use super::{
 };
 use crate::{
     statements::constraints::{
-        alter::{column_command, command_of, editable, unchanged},
-        declare::Shape,
-        names::{check_key_name, no_constraint, stored_key_name},
+        alter::{column_command, command_of, drop_index, editable, unchanged},
+        declare::{Shape, check_name},
+        names::{check_key_name, check_unused, no_constraint, stored_key_name},
         text,
     },
     write::routes,
@@ -147,6 +149,7 @@ impl Plan {
                 None => Ok(()),
             },
             Action::AddPrimaryKey(key) => self.add_key(state, key),
+            Action::UseIndex { name, index, is_primary } => self.use_index(state, name, index, *is_primary),
             Action::DropConstraint { name, if_exists, cascades } => {
                 self.drop_constraint(state, name, (*if_exists, *cascades))
             }
@@ -267,7 +270,7 @@ impl Plan {
             let text = format!("the primary key names column {} twice", twice.1);
             return Err(Error::invalid(text).in_postgresql(Condition::DuplicateColumn));
         }
-        if let Some(name) = &key.name {
+        if let Some(name) = key.name.as_ref().filter(|name| !self.has_dropped(name)) {
             check_key_name(state, table, name)?;
         }
         let name = stored_key_name(state, &table.name, key.name.clone());
@@ -275,6 +278,50 @@ impl Plan {
         self.rewrite.table.primary_key.clone_from(&key.columns);
         self.rewrite.table.params.extend(name.map(|name| (KEY_NAME.to_owned(), name)));
         Ok(())
+    }
+
+    /// Makes a unique index the primary key or a constraint, with the name `name`.
+    fn use_index(&mut self, state: &ClusterState, name: &str, index: &str, is_primary: bool) -> Result<()> {
+        let (table, mut change) = (self.table(), unchanged(state, self.table())?);
+        let Some(form) = change.constraints.index_forms()?.remove(index) else {
+            if state.table_of_any_index(&table.name.schema, index).is_none() {
+                return Err(
+                    Error::not_found(format!("index {index} does not exist")).refined(Refinement::UnknownObject)
+                );
+            }
+            let text = format!("index {index} belongs to a constraint or to another table");
+            return Err(Error::invalid(text).refined(Refinement::WRONG_STATE));
+        };
+        let is_usable =
+            form.predicate.is_none() && form.keys == IndexForm::plain(&form.key_columns().unwrap_or_default()).keys;
+        let Some(unique) = change.constraints.named.remove(index).filter(|own| own.check.is_none() && is_usable) else {
+            let text = format!("index {index} must be unique, over columns in their default order, and without WHERE");
+            return Err(Error::invalid(text).refined(Refinement::WrongObjectType));
+        };
+        check_name(name)?;
+        if name != index && !self.has_dropped(name) {
+            check_unused(state, table, name)?;
+        }
+        if is_primary {
+            drop_index(table, &mut change, index);
+        } else {
+            // It stays in use without a name, since the search for duplicates needs it.
+            change.constraints.indexes.remove(index);
+            change.constraints.named.insert(name.to_owned(), unique.clone());
+        }
+        change.constraints.edit_details(|details| drop(details.indexes.remove(index)))?;
+        change.constraints.rename_part(index, Some(name))?;
+        self.take(Command::AlterConstraints(Box::new(change)))?;
+        if is_primary {
+            self.add_key(state, &NewKey { name: Some(name.to_owned()), columns: unique.columns })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether an earlier action has freed the name of an index or a key, which the state still has.
+    fn has_dropped(&self, name: &str) -> bool {
+        self.former.has_index(name) && !self.table().has_index(name)
     }
 
     /// The key's columns stay `NOT NULL`.

@@ -1,10 +1,10 @@
-//! The views that a change of their table concerns: in the dialect `postgresql` they follow a rename, and they go with a
-//! column that is dropped with `CASCADE`.
+//! The views that a change of their table concerns: they go with a column that is dropped with `CASCADE`. In the dialect
+//! `postgresql` they follow a rename, and keep a column from being converted.
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
     alter::ColumnChange,
-    dialect::SqlDialect,
+    dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
     release::ClusterVersion,
     spec::query::StoredQuery,
@@ -106,9 +106,10 @@ impl StatementContext {
     }
 
     /// Whether [`Self::update_views`] may have something to do.
-    pub(super) fn concerns_views(&self, state: &ClusterState, table: &Table, actions: &[Action]) -> bool {
+    pub(super) fn concerns_views(&self, state: &ClusterState, table: &Table, actions: &[Action], copies: bool) -> bool {
         let concerns = |action: &Action| match action {
             Action::RenameColumn { .. } => self.views_follow(state),
+            Action::ChangeType { .. } => copies && self.views_follow(state),
             Action::DropColumn { behavior, .. } => behavior.is_some(),
             _ => false,
         };
@@ -121,9 +122,10 @@ impl StatementContext {
         state: &'a Arc<ClusterState>,
         table: &'a Table,
         actions: &'a [Action],
+        copies: bool,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            if !self.concerns_views(state, table, actions) {
+            if !self.concerns_views(state, table, actions, copies) {
                 return Ok(());
             }
             // With the renames so far, as the views have them.
@@ -146,6 +148,16 @@ impl StatementContext {
                     {
                         self.drop_users(&table, name, *behavior).boxed().await?;
                     }
+                    // A view goes on working over a wider type.
+                    Action::ChangeType { column, .. } if copies && self.views_follow(state) => {
+                        let name = folded(&column.name);
+                        if let Some(view) = self.users_of(&table, &name).boxed().await?.first() {
+                            let text = format!(
+                                "column {name} cannot be converted while view {view} uses it; drop the view first"
+                            );
+                            return Err(Error::unsupported(text));
+                        }
+                    }
                     _ => {}
                 }
             }
@@ -153,12 +165,30 @@ impl StatementContext {
         })
     }
 
-    /// Drops the views that use a column, and those over them.
-    async fn drop_users(&self, table: &Table, column: &str, behavior: ast::DropBehavior) -> Result<()> {
+    /// Names the views that will fail, since a column is dropped without `CASCADE` or `RESTRICT`.
+    pub(super) async fn view_warnings(&self, table: &Table, actions: &[Action]) -> Result<Vec<String>> {
+        let mut warnings = Vec::new();
+        for action in actions {
+            if let Action::DropColumn { name, behavior: None, .. } = action {
+                let users = self.users_of(table, name).await?.into_iter();
+                warnings.extend(
+                    users.map(|view| format!("view {view} uses column {name}, and fails until it is replaced")),
+                );
+            }
+        }
+        Ok(warnings)
+    }
+
+    /// The views that work with a column, and not without it.
+    async fn users_of(&self, table: &Table, column: &str) -> Result<BTreeSet<TableName>> {
         let state = self.state().await?;
+        let views = state.dependent_views(&BTreeSet::from([table.name.clone()]));
+        if views.is_empty() || table.schema.0.index_of(column).is_err() {
+            return Ok(BTreeSet::new());
+        }
         let (with, without) = (with_table(&state, table.clone()), with_table(&state, renamed(table, column, DROPPED)?));
         let mut users = BTreeSet::new();
-        for view in state.dependent_views(&BTreeSet::from([table.name.clone()])) {
+        for view in views {
             let lacks_column = |error: Error| error.has_condition(Condition::UnknownColumn);
             if self.plan_view(&without, &view).boxed().await.is_err_and(lacks_column)
                 && self.plan_view(&with, &view).boxed().await.is_ok()
@@ -166,6 +196,12 @@ impl StatementContext {
                 users.insert(view);
             }
         }
+        Ok(users)
+    }
+
+    /// Drops the views that use a column, and those over them.
+    async fn drop_users(&self, table: &Table, column: &str, behavior: ast::DropBehavior) -> Result<()> {
+        let (state, mut users) = (self.state().await?, self.users_of(table, column).await?);
         if let Some(view) = users.first().filter(|_| behavior == ast::DropBehavior::Restrict) {
             let text = format!("view {view} depends on column {column}; drop it first, or write CASCADE");
             return Err(Error::invalid(text).refined(Refinement::HasDependents));

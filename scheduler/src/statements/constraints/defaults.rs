@@ -25,7 +25,10 @@ use datafusion::{
 use futures::{FutureExt, StreamExt};
 
 use super::text;
-use crate::write::expressions::{Evaluator, assigned_to, nullable};
+use crate::{
+    statements::show_create::sql_type,
+    write::expressions::{Evaluator, assigned_to, nullable},
+};
 
 /// Whether a value is the keyword `DEFAULT`.
 pub(crate) fn is_keyword(value: &SqlExpr) -> bool {
@@ -50,13 +53,15 @@ pub(crate) fn of_column(table: &Table, index: usize) -> Result<SqlExpr> {
     }
 }
 
-/// A default for the place of the keyword `DEFAULT`. Its own dialect decides how it becomes an integer.
+/// A default for the place of the keyword `DEFAULT`. Its own dialect decides how it becomes an integer or a list.
 pub(crate) fn for_keyword(column: &Field, sql: &str) -> String {
     let (dialect, written) = SqlDialect::of_stored(sql);
     match column.data_type() {
         integer if integer.is_integer() && written.parse::<i64>().is_err() => {
             dialect.expression(&format!("arrow_cast(({written}), '{integer}')"))
         }
+        list @ DataType::List(_) if written.starts_with('\'') => sql_type(list)
+            .map_or_else(|| text::isolated(sql), |list| dialect.expression(&format!("CAST(({written}) AS {list})"))),
         _ => text::isolated(sql),
     }
 }

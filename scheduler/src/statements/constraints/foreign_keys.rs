@@ -1,7 +1,7 @@
 //! Declares foreign keys, which are listed but not enforced.
 use ancho_common::{
     dialect::folded,
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     ids::TableId,
     release::ClusterVersion,
 };
@@ -11,11 +11,14 @@ use ancho_control::state::{
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_name;
 use datafusion::logical_expr::sqlparser::ast::{
-    ColumnDef, ColumnOption, CreateTable, ForeignKeyConstraint, Spanned, TableConstraint,
+    ColumnDef, ColumnOption, ConstraintCharacteristics, CreateTable, ForeignKeyConstraint, Spanned, TableConstraint,
 };
 use futures::FutureExt;
 
-use super::declare::{check_name, free_name};
+use super::{
+    declare::{check_name, free_name},
+    names::{Named, find, no_constraint},
+};
 use crate::{
     context::StatementContext,
     permit::Need,
@@ -127,10 +130,33 @@ impl StatementContext {
     /// Removes the `NOT VALID` of a foreign key.
     pub(super) async fn mark_valid(&self, table: TableId, name: &str, key: &ForeignKey) -> Result<()> {
         let Some(options) = key.options.strip_suffix(NOT_VALID) else { return Ok(()) };
-        let (valid, caller) = (&ForeignKey { options: options.to_owned(), ..key.clone() }, &Caller::default());
+        self.replace_foreign_key(table, name, &ForeignKey { options: options.to_owned(), ..key.clone() }).await
+    }
+
+    /// `ALTER CONSTRAINT`.
+    pub(crate) async fn set_deferral(
+        &self,
+        state: &ClusterState,
+        table: &Table,
+        name: &str,
+        traits: ConstraintCharacteristics,
+    ) -> Result<()> {
+        let Named::ForeignKey(key) = find(state, table, name)?.ok_or_else(|| no_constraint(table, name))? else {
+            let text = format!("constraint {name} of table {} is not a foreign key", table.name);
+            return Err(Error::invalid(text).refined(Refinement::WrongObjectType));
+        };
+        let endings = [NOT_VALID, " INITIALLY DEFERRED", " INITIALLY IMMEDIATE", " NOT DEFERRABLE", " DEFERRABLE"];
+        let actions = endings.into_iter().fold(key.options.as_str(), |rest, ending| rest.trim_end_matches(ending));
+        let validity = if key.options.ends_with(NOT_VALID) { NOT_VALID } else { "" };
+        let options = format!("{actions} {traits}").trim_end().to_owned() + validity;
+        self.replace_foreign_key(table.id, name, &ForeignKey { options, ..key.clone() }).await
+    }
+
+    async fn replace_foreign_key(&self, table: TableId, name: &str, changed: &ForeignKey) -> Result<()> {
+        let caller = &Caller::default();
         let steps = |engine: Self| {
             let steps = async move {
-                for key in [None, Some(valid.clone())] {
+                for key in [None, Some(changed.clone())] {
                     engine.defer(Step::ForeignKey { table, name: name.to_owned(), key }).await?;
                 }
                 Ok::<u64, Error>(0)

@@ -38,6 +38,15 @@ pub(crate) fn no_constraint(table: &Table, name: &str) -> Error {
         .in_postgresql(Refinement::UnknownObject)
 }
 
+/// Checks that no index or relation of the table's schema has a name, and no constraint of the table.
+pub(crate) fn check_unused(state: &ClusterState, table: &Table, name: &str) -> Result<()> {
+    let full = TableName { schema: table.name.schema.clone(), table: name.to_owned() };
+    if table.has_index(name) || state.table_of_any_index(&full.schema, name).is_some() || state.has_relation(&full) {
+        return Err(Error::already_exists(format!("the name {name} is taken in schema {}", full.schema)));
+    }
+    find(state, table, name)?.map_or(Ok(()), |_| Err(name_taken(&table.name, name)))
+}
+
 /// Checks a new name for the primary key of a table. It is also that of an index, so it is unique in the schema.
 pub(crate) fn check_key_name(state: &ClusterState, table: &Table, name: &str) -> Result<()> {
     check_name(name)?;

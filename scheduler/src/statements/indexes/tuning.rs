@@ -134,12 +134,22 @@ impl Tuning {
             return Ok(None);
         }
         for (change, clause) in changes.iter().zip(clauses) {
-            match change {
-                Self::Options(Options::Set(parameters)) => noted(parameters)?,
-                _ => note(clause),
-            }
+            change.give_notice(clause)?;
         }
         Ok(Some(changes))
+    }
+
+    /// One change in a list that has others too.
+    pub(crate) fn read_noted(parser: &mut Parser<'_>) -> Result<Option<Self>> {
+        Self::read(parser)?.map(|(change, clause)| change.give_notice(clause).map(|()| change)).transpose()
+    }
+
+    fn give_notice(&self, clause: &str) -> Result<()> {
+        match self {
+            Self::Options(Options::Set(parameters)) => noted(parameters)?,
+            _ => note(clause),
+        }
+        Ok(())
     }
 
     /// A change, and what its notice calls it.

@@ -76,6 +76,10 @@ fn syntax(why: impl Into<String>) -> Error {
 }
 
 impl OwnerStatement {
+    pub(in crate::statements) fn of_table(name: TableName, owner: RoleSpec) -> Self {
+        Self::Set { object: Object::Table(name), if_exists: false, owner }
+    }
+
     /// `None` for any other statement.
     pub(in crate::statements) fn parse(text: &Text, names: &Names<'_>) -> Result<Option<Statement>> {
         let verb = text.verb();
