@@ -4,7 +4,7 @@ use ancho_common::{
     sql_text::Text,
 };
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::{names::of_parts, object_name};
+use ancho_planner::catalog::object_name;
 use datafusion::logical_expr::sqlparser::ast::{
     CreateTable, OnCommit, SetExpr, Statement as Sql, helpers::stmt_create_table::CreateTableBuilder,
 };
@@ -72,7 +72,7 @@ impl StatementContext {
             for (id, action) in tables {
                 // Another transaction of the session may still be creating it.
                 let Some(table) = state.tables.get(&id).filter(|table| !table.is_hidden()) else { continue };
-                let name = of_parts(&[&table.name.schema, &table.name.table]);
+                let name = table.name.quoted();
                 let sql = match action {
                     AtCommit::Drop => format!("DROP TABLE IF EXISTS {name} CASCADE"),
                     AtCommit::DeleteRows if table.rows() > 0 => format!("DELETE FROM {name}"),
