@@ -84,20 +84,20 @@ pub(super) async fn widen(client: &Client, key: &str, keys: i64) -> anyhow::Resu
     Ok(())
 }
 
-/// The bytes of a table that are not on the disks of its replicas.
-pub(super) async fn store_only_bytes(client: &Client, table: &str) -> anyhow::Result<i64> {
-    Ok(client.status().await?["store_only_bytes"][table].as_i64().unwrap_or(0))
+/// Waits until the padded files of all replicas are only in the store.
+pub(super) async fn wait_evicted(client: &Client, table: &str) -> anyhow::Result<()> {
+    wait_evicted_bytes(client, table, 1_500_000).await
 }
 
-/// Waits until the large files of all replicas are only in the store.
-pub(super) async fn wait_evicted(client: &Client, table: &str) -> anyhow::Result<()> {
+/// Waits until more than so many bytes for each replica of a partition are only in the store.
+pub(super) async fn wait_evicted_bytes(client: &Client, table: &str, each: i64) -> anyhow::Result<()> {
     let replicas = format!(
         "SELECT greatest(CAST(sum(replicas) AS BIGINT), count(*)) FROM system.partitions WHERE table_name = '{table}'"
     );
     wait_until(&format!("the files of {table} are evicted"), PATIENCE, || async {
-        let bytes = store_only_bytes(client, table).await?;
+        let bytes = client.status().await?["store_only_bytes"][table].as_i64().unwrap_or(0);
         let replicas = single_integer(&client.query(&replicas).await?)?;
-        ensure!(bytes > replicas * 1_500_000, "{bytes} bytes of {replicas} replicas");
+        ensure!(bytes > replicas * each, "{bytes} bytes of {replicas} replicas");
         Ok(Some(()))
     })
     .await

@@ -1,12 +1,12 @@
 //! A data file that an update has left in two pieces goes into the journal whole.
-use std::{fs, time::Duration};
+use std::fs;
 
-use ancho_integration::{client::single_integer, run, turns, wait_until};
+use ancho_integration::{client::single_integer, run, turns};
 use anyhow::ensure;
 
 use super::{
     cluster_of,
-    evicted::{Files, SMALL_CACHE, store_only_bytes},
+    evicted::{Files, SMALL_CACHE, store_in, wait_evicted_bytes},
     spoil_files,
 };
 
@@ -19,7 +19,7 @@ async fn lose_pieces(files: Files) -> anyhow::Result<()> {
     let _turn = turns::shared().await?;
     let (mut cluster, store) = (cluster_of(1).start().await?, tempfile::tempdir()?);
     let client = cluster.client(0)?;
-    client.apply(&format!("runtime:\n  state:\n    location: file://{}/store/\n", store.path().display())).await?;
+    store_in(&client, store.path()).await?;
     // Each file has over 1 MiB, and so is uploaded from its path.
     let columns: Vec<String> = (0..16).map(|n| format!("c{n} BIGINT")).collect();
     let values: Vec<String> =
@@ -44,10 +44,7 @@ async fn lose_pieces(files: Files) -> anyhow::Result<()> {
         cluster.add_executor_flags(0, SMALL_CACHE);
         cluster.start_executor(0)?;
         cluster.wait_executors_ready().await?;
-        wait_until("both files are evicted", Duration::from_secs(90), || async {
-            Ok((store_only_bytes(&client, "t").await? > 2 << 20).then_some(()))
-        })
-        .await?;
+        wait_evicted_bytes(&client, "t", 1 << 20).await?;
     } else {
         spoil_files(&cluster, 0)?;
     }

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     cluster_of,
-    evicted::{Files, PADDED_ROWS, check_padding, wait_evicted},
+    evicted::{Files, PADDED_ROWS, check_padding, store_in, wait_evicted},
     lose, wait_whole,
 };
 use crate::refresh::writes::{AUDIT, BACK, DEADLINE, THROUGH, converged, spec, there};
@@ -205,8 +205,8 @@ async fn write_back_under_faults(files: Files) -> anyhow::Result<()> {
             PADDED_ROWS * 512 - 1
         );
         postgres.execute(&pad).await?;
-        let location = store.path().display().to_string();
-        clients[0].apply(&format!("runtime: {{state: {{location: 'file://{location}'}}}}\n{datasets}")).await?;
+        store_in(&clients[0], store.path()).await?;
+        clients[0].apply(&datasets).await?;
         wait_evicted(&clients[0], "t").await?;
     } else {
         clients[0].apply(&datasets).await?;
