@@ -106,6 +106,8 @@ pub struct Engine {
     pub(crate) audit: AuditLog,
     /// New passwords get a SCRAM verifier.
     pub(crate) stores_scram: bool,
+    /// That of the PostgreSQL port.
+    pub(crate) max_connections: usize,
 }
 
 /// The engine as one statement sees it. Each is made for a request, or explicitly for the cluster.
@@ -204,6 +206,7 @@ impl Engine {
             balance_tolerance,
             audit: AuditLog::default(),
             stores_scram: false,
+            max_connections: 0,
         }
     }
 
@@ -369,7 +372,14 @@ impl StatementContext {
         settings
     }
 
-    /// The same, inside a transaction.
+    /// The same, with those that only report on the user and the scheduler.
+    pub(crate) fn shown_settings(&self) -> Settings {
+        let mut settings = self.settings();
+        (settings.is_superuser, settings.max_connections) = (self.is_admin(), self.max_connections);
+        settings
+    }
+
+    /// The context inside a transaction.
     pub(crate) fn inside(&self, transaction: &Arc<Transaction>) -> Self {
         Self { within: Some(Arc::clone(transaction)), ..self.clone() }
     }
@@ -540,7 +550,7 @@ impl StatementContext {
         self.registry.follow(&self.request, &running);
         let mut session = self.disabled_rules.apply(session)?;
         // This also fixes the level of a transaction, before the statement reads.
-        let (scope, settings) = (self.scope(), self.settings());
+        let (scope, settings) = (self.scope(), self.shown_settings());
         let (user, schema) = (scope.user.clone(), scope.current_schema(state).map(str::to_owned));
         let settings = Arc::new(settings);
         session.config_mut().set_extension(Arc::new(self.connection(Arc::clone(&settings))));

@@ -351,6 +351,7 @@ impl Scheduler {
         (engine.audit, engine.local_files.binds_admins) = (audit, restrict_local_files);
         engine.local_files.private = private_files.into_iter().chain(audit_log).collect();
         engine.stores_scram = auth.as_ref().is_some_and(|auth| auth.scram);
+        engine.max_connections = postgres.max_connections;
         engine.set_growth(growth);
         engine.spools = Budget::quota(spool_bytes);
         let engine = Arc::new(engine);

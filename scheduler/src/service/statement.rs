@@ -52,7 +52,7 @@ impl StatementContext {
             Operation::Query => sql.verb().group() == Group::Users,
             _ => false,
         };
-        if let Err(error) = self.check_row_locks(sql) {
+        if let Err(error) = self.note_row_locks(sql) {
             return Box::pin(async move { Err(error) });
         }
         if writes && let Err(error) = self.check_may_write(sql) {

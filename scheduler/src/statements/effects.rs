@@ -16,6 +16,7 @@ static ALL: &[&[Effect]] = &[
     super::locks::advisory::EFFECTS,
     super::settings::set_config::EFFECTS,
     super::signals::EFFECTS,
+    super::dml::ctid::EFFECTS,
 ];
 
 /// A function that runs in the scheduler.

@@ -14,8 +14,8 @@ use datafusion::{logical_expr::LogicalPlan, physical_plan::stream::RecordBatchSt
 use futures::{FutureExt, StreamExt};
 
 use super::{
-    dml::{Planned, insert, with_typed_parameters},
-    explain_json,
+    dml::{Planned, ctid, insert, with_typed_parameters},
+    explain_postgresql::{Explained, Format, Measured},
     query::single,
     statement::Statement,
 };
@@ -38,8 +38,9 @@ impl StatementContext {
         }
         let started = Instant::now();
         let mut context = self.only_reading(matches!(inner, Statement::Query(_))).into_owned();
-        if json {
-            return context.explained_as_json(inner, analyze, parameters).boxed().await.map(single);
+        if let Some(format) = self.postgresql_format(tree, json) {
+            let explained = context.explained_as_postgresql(inner, analyze, parameters).boxed().await?;
+            return format.batch(&explained).map(single);
         }
         context.only_explains = !analyze;
         let batch = context
@@ -57,32 +58,43 @@ impl StatementContext {
         Ok(single(batch))
     }
 
-    async fn explained_as_json(
+    /// `None` for Ancho's own format.
+    pub(super) fn postgresql_format(&self, tree: bool, json: bool) -> Option<Format> {
+        let is_text = !tree && self.request.settings.explains_as_postgresql();
+        if json { Some(Format::Json) } else { is_text.then_some(Format::Text) }
+    }
+
+    async fn explained_as_postgresql(
         mut self,
         inner: &Statement,
         analyze: bool,
         parameters: Option<&RecordBatch>,
-    ) -> Result<RecordBatch> {
+    ) -> Result<Explained> {
         self.only_explains = true;
         let planned = self.attempts(|state, attempt| async move {
-            explain_json::explain(&attempt, logical(&attempt, &state, inner, parameters).await?).await
+            Explained::of(&attempt, logical(&attempt, &state, inner, parameters).await?).await
         });
-        let explained = &planned.await?;
+        let mut explained = planned.await?;
         if !analyze {
-            return explain_json::batch(explained.clone());
+            return Ok(explained);
         }
         self.only_explains = false;
         let analyzed = self.attempts(|state, attempt| async move {
             let plan = logical(&attempt, &state, inner, parameters).await?;
             let plan = plan.ok_or_else(|| Error::internal("a query has no plan"))?;
-            explain_json::analyze(&attempt, plan, explained.clone()).await
+            Measured::of(&attempt, plan).await
         });
-        explain_json::batch(analyzed.await?)
+        explained.measured = Some(analyzed.await?);
+        Ok(explained)
     }
 }
 
 /// The rows of an `EXPLAIN`, which are one batch, with the query's short path before its distributed plan.
 pub(crate) fn with_short_path(explained: QueryStream, path: String) -> QueryStream {
+    // PostgreSQL's formats have no place for it.
+    if explained.schema.fields().len() == 1 {
+        return explained;
+    }
     let QueryStream { schema, stream } = explained;
     let rows = stream.map(move |plans| -> datafusion::error::Result<RecordBatch> {
         let plans = plans?;
@@ -107,7 +119,8 @@ pub(super) async fn logical(
 ) -> Result<Option<LogicalPlan>> {
     Ok(Some(match statement {
         Statement::Query(statement) => {
-            attempt.logical(super::show_create::resolved(statement, state, attempt.session())?, parameters).await?
+            let statement = super::show_create::resolved(statement, state, attempt.session())?;
+            attempt.logical(ctid::selected(statement, attempt.session())?, parameters).await?
         }
         Statement::Insert(statement) => {
             let write = Box::pin(insert::plan(attempt, state, statement, parameters, false)).await?;

@@ -1,24 +1,9 @@
-//! `EXPLAIN (FORMAT JSON)`: Ancho's plan in the shape that PostgreSQL's clients read.
-use std::{sync::Arc, time::Instant};
-
+//! Reads the options of `EXPLAIN (FORMAT JSON)`, which the parser does not know.
 use ancho_common::{
-    error::{Error, Result},
+    error::Result,
     ignored,
     sql_text::{Token, significant},
-    text_types::TextType,
 };
-use ancho_planner::{
-    attempt::Attempt,
-    explain::nodes::{self, Node},
-    refusal::PlanResult,
-};
-use arrow::{
-    array::{RecordBatch, StringArray},
-    datatypes::{DataType, Field, Schema, SchemaRef},
-};
-use datafusion::logical_expr::LogicalPlan;
-use futures::TryStreamExt;
-use serde_json::{Value, json};
 
 use super::statement::Statement;
 
@@ -50,45 +35,6 @@ fn without_format(sql: &str) -> Option<String> {
     let kept = if kept.is_empty() { String::new() } else { format!("({})", kept.join(",")) };
     let width = sql[open.start..=close.start].chars().count();
     Some(format!("{}{kept:width$}{}", &sql[..open.start], &sql[close.start + 1..]))
-}
-
-pub(super) fn schema() -> SchemaRef {
-    Arc::new(Schema::new(vec![TextType::Json.mark(Field::new("QUERY PLAN", DataType::Utf8, false))]))
-}
-
-/// Without a plan, the statement removes all rows at once.
-pub(super) async fn explain(attempt: &Attempt, plan: Option<LogicalPlan>) -> PlanResult<Value> {
-    let Some(plan) = plan else { return Ok(json!({"Plan": {"Node Type": "Truncate"}})) };
-    Ok(json!({"Plan": object(&nodes::of(attempt, plan).await?)}))
-}
-
-/// Runs a query, and adds its rows and time to its explanation.
-pub(super) async fn analyze(attempt: &Attempt, plan: LogicalPlan, mut explained: Value) -> PlanResult<Value> {
-    let started = Instant::now();
-    let stream = attempt.stream(plan).await?;
-    let rows = stream.try_fold(0, |rows, batch| std::future::ready(Ok(rows + batch.num_rows()))).await?;
-    explained["Plan"]["Actual Rows"] = json!(rows);
-    explained["Execution Time"] = json!(started.elapsed().as_micros() as f64 / 1e3);
-    Ok(explained)
-}
-
-pub(super) fn batch(explained: Value) -> Result<RecordBatch> {
-    let text = StringArray::from(vec![format!("{:#}", Value::Array(vec![explained]))]);
-    RecordBatch::try_new(schema(), vec![Arc::new(text)]).map_err(|e| Error::internal(e.to_string()))
-}
-
-fn object(node: &Node) -> Value {
-    let mut object = json!({"Node Type": node.kind, "Details": node.details});
-    if let Some((schema, table)) = &node.relation {
-        (object["Schema"], object["Relation Name"]) = (json!(schema), json!(table));
-    }
-    if let Some(rows) = node.rows {
-        object["Plan Rows"] = json!(rows.round() as u64);
-    }
-    if !node.inputs.is_empty() {
-        object["Plans"] = node.inputs.iter().map(self::object).collect();
-    }
-    object
 }
 
 /// Parses an `EXPLAIN`.

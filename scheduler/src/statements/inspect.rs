@@ -20,6 +20,7 @@ use datafusion::{
 };
 
 use super::{
+    dml::ctid,
     show_create::{self, literal},
     statement::Statement,
 };
@@ -59,7 +60,7 @@ pub(super) fn statement(verb: Verb, subject: Statement) -> Result<Statement> {
 /// What to plan for any statement that is a [`Statement::Query`].
 pub(super) async fn resolved(attempt: &Attempt, state: &ClusterState, statement: &DfStatement) -> Result<DfStatement> {
     let Some((query, is_summary)) = inspected(statement) else {
-        return show_create::resolved(statement, state, attempt.session());
+        return ctid::selected(show_create::resolved(statement, state, attempt.session())?, attempt.session());
     };
     let subject = DfStatement::Statement(Box::new(Sql::Query(Box::new(query.clone()))));
     let columns = attempt.announced(&without_aliased(Box::pin(attempt.logical(subject, None)).await?)?)?;

@@ -16,6 +16,7 @@ mod drafts;
 pub(crate) mod effects;
 pub(crate) mod explain;
 mod explain_json;
+mod explain_postgresql;
 pub(crate) mod functions;
 pub(crate) mod grants;
 pub(crate) mod indexes;

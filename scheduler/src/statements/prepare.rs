@@ -31,6 +31,7 @@ use super::{
     constraints::like,
     ddl,
     dml::{self, run::Write, with_typed_parameters},
+    explain_postgresql::Format,
     statement::Statement,
 };
 use crate::{context::StatementContext, write::WriteKind};
@@ -75,9 +76,9 @@ impl StatementContext {
             Statement::User(statement) => statement.schemas(),
             Statement::Role(statement) => (none, statement.parameters()),
             Statement::Setting(statement) => (statement.schema(self.dialect()), none),
-            Statement::Explain { inner, json, .. } => {
+            Statement::Explain { inner, tree, json, .. } => {
                 let plan = super::explain::logical(&attempt, &state, inner, None).await?;
-                let schema = if *json { super::explain_json::schema() } else { explain::schema() };
+                let schema = self.postgresql_format(*tree, *json).map_or_else(explain::schema, Format::schema);
                 (schema, plan.as_ref().map(parameter_schema).transpose()?.unwrap_or(none))
             }
             Statement::Insert(statement) => {
@@ -100,6 +101,8 @@ impl StatementContext {
             }
             Statement::Change(change) => {
                 let table = existing(&state, &change.table()?)?;
+                let stand_in = change.stand_in(&table)?;
+                let change = stand_in.as_ref().unwrap_or(change);
                 if let Some(sought) = self.sought.as_deref() {
                     let targets = table.schema.0.fields().to_vec();
                     attempt = attempt.with_extension(Arc::new(Sought { targets, ..sought.clone() }));

@@ -23,6 +23,7 @@ use crate::{
     write::{
         draws::Draws,
         serializable::{MAX_LOST_WORK, Reads, Reserved},
+        transaction::Transaction,
     },
 };
 
@@ -129,19 +130,18 @@ impl StatementContext {
         }
     }
 
-    /// Refuses `FOR UPDATE` and its kin in a transaction that does not validate its reads, since nothing is locked.
+    /// Makes a transaction with `FOR UPDATE` or its kin validate its reads, since nothing is locked.
     /// It goes by the text, so that it also holds for cached plans.
-    pub(crate) fn check_row_locks(&self, sql: &str) -> Result<()> {
-        if self.transaction().is_none_or(|own| own.isolation(self.default_isolation()) == Isolation::Serializable) {
-            return Ok(());
-        }
+    pub(crate) fn note_row_locks(&self, sql: &str) -> Result<()> {
+        let is_weaker = |own: &&Arc<Transaction>| own.isolation(self.default_isolation()) != Isolation::Serializable;
+        let Some(transaction) = self.transaction().filter(is_weaker) else { return Ok(()) };
         // Of each open parenthesis: whether `FOR` precedes a length in it.
         let (mut takes_length, mut follows_name, mut follows_for) = (Vec::new(), false, false);
         for token in ancho_common::sql_text::significant(sql) {
             if follows_for && ["update", "share", "no", "key"].iter().any(|word| token.is(word)) {
-                return Err(Error::unsupported(
-                    "FOR UPDATE and FOR SHARE need a SERIALIZABLE transaction: no row is ever locked",
-                ));
+                self.node().state().require(ClusterVersion::V2, "FOR UPDATE or FOR SHARE in a transaction")?;
+                transaction.lock_rows();
+                break;
             }
             if token.is("(") {
                 takes_length.push(follows_name);

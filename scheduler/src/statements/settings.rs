@@ -90,7 +90,7 @@ impl SettingStatement {
 impl StatementContext {
     /// Runs `SHOW`.
     pub(super) fn show_settings(&self, statement: &SettingStatement) -> Result<RecordBatch> {
-        let settings = self.settings();
+        let settings = self.shown_settings();
         let columns: Vec<ArrayRef> = match statement {
             SettingStatement::Show(name) => vec![Arc::new(StringArray::from(vec![settings.get(name)?]))],
             SettingStatement::Session(SessionCommand::ShowCustom(name)) => {

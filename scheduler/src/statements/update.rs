@@ -97,6 +97,9 @@ impl StatementContext {
                 self.truncate_all(&change, caller).boxed().await
             }
             Statement::Change(change) if change.restarts_identity() => Box::pin(self.restart(&change, caller)).await,
+            Statement::Change(change) if change.ctid().is_some() => {
+                self.change_by_ctid((sql, &change), parameters, caller).boxed().await
+            }
             Statement::Change(change) => self.change(&change, parameters, caller).await,
             Statement::Copy(copy) => self.copy(&copy, parameters, caller).await,
             Statement::Setting(statement) => self.change_settings(statement).await,

@@ -10,7 +10,7 @@ const CASES: &[(&str, &str)] = &[
     ("SELECT to_json(ARRAY['{}'::json]), '[\"a\"]'::jsonb ? lower('A')", "[{}]|t"),
     ("SELECT pg_typeof(a), b FROM generate_series(1, 1) a FULL JOIN unnest(ARRAY[1]) b ON a = b", "integer|1"),
     ("BEGIN; SELECT a FROM (SELECT 1 AS a) t FOR UPDATE; COMMIT", "1"),
-    ("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT a FROM (SELECT 1 AS a) t FOR UPDATE", "0A000"),
+    ("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT a FROM (SELECT 1 AS a) t FOR UPDATE", "1"),
     ("ROLLBACK", ""),
     ("SELECT j#>'{a}' FROM (SELECT '{\"a\": 1}'::json AS j) t", "1"),
     ("SELECT 1 AS x, q FROM (VALUES (5)) t(q) GROUP BY GROUPING SETS (1, 2) ORDER BY q", "NULL|5 1|NULL"),

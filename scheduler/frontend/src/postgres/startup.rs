@@ -31,6 +31,10 @@ pub(super) fn apply(session: &Session, mut parameters: BTreeMap<String, String>)
         ));
     }
     session.set("dialect", Some("postgresql"))?;
+    // It reads costs from `EXPLAIN`, and cannot be told to ask for them.
+    if parameters.get("application_name").is_some_and(|name| name == "postgres_fdw") {
+        session.set("explain_format", Some("postgresql"))?;
+    }
     let options = options(&parameters.remove("options").unwrap_or_default())?;
     for (name, value) in options.into_iter().chain(parameters) {
         let value = match (name.as_str(), value.as_str()) {

@@ -36,8 +36,11 @@ pub fn all(settings: &Settings) -> Vec<Setting> {
     });
     let others = postgresql::all().iter().map(|parameter| Setting {
         name: parameter.name,
-        value: settings.other(parameter.name).unwrap_or(parameter.default).to_owned(),
-        default: parameter.default.to_owned(),
+        value: settings.value_of(parameter),
+        default: match parameter.effect {
+            Effect::ReadOnly => settings.value_of(parameter),
+            _ => parameter.default.to_owned(),
+        },
         vartype: parameter.vartype,
         unit: Some(parameter.unit).filter(|unit| !unit.is_empty()),
         range: parameter.range(),

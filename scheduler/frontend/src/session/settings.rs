@@ -5,6 +5,7 @@ use ancho_core::{
     dialect::SqlDialect,
     error::{Condition, Error, Refinement, Result},
     limits::too_large,
+    tls,
 };
 
 use super::{
@@ -107,6 +108,12 @@ pub struct Settings {
     /// The same for `SET SESSION AUTHORIZATION`.
     #[doc(hidden)]
     pub session_authorization: Option<String>,
+    /// Whether the current role is an admin. The scheduler fills it in; no session stores it.
+    #[doc(hidden)]
+    pub is_superuser: bool,
+    /// The limit of the PostgreSQL port, in the same way.
+    #[doc(hidden)]
+    pub max_connections: usize,
     dialect: SqlDialect,
     /// That of the front end, to which `RESET` returns.
     default_dialect: SqlDialect,
@@ -163,6 +170,23 @@ impl Settings {
     #[must_use]
     pub fn row_security(&self) -> bool {
         self.other("row_security") != Some("off")
+    }
+
+    /// Whether `EXPLAIN` gives one column with costs, as PostgreSQL does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn explains_as_postgresql(&self) -> bool {
+        self.other("explain_format") == Some("postgresql")
+    }
+
+    /// The value of a listed setting, in its unit.
+    pub(super) fn value_of(&self, parameter: &postgresql::Parameter) -> String {
+        match parameter.name {
+            "is_superuser" => values::switch_text(self.is_superuser),
+            "max_connections" => self.max_connections.to_string(),
+            "ssl" => values::switch_text(tls::is_served_on(tls::Port::Flight)),
+            name => self.other(name).unwrap_or(parameter.default).to_owned(),
+        }
     }
 
     /// How long a statement may wait for a lock.
@@ -281,7 +305,7 @@ impl Settings {
         }
         let name = Self::canonical(name)?;
         if let Some(parameter) = postgresql::find(name) {
-            return Ok(parameter.shown(self.other(name).unwrap_or(parameter.default)));
+            return Ok(parameter.shown(&self.value_of(parameter)));
         }
         Ok(match name {
             "application_name" => self.application_name.clone().unwrap_or_default(),

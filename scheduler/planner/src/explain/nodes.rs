@@ -1,4 +1,5 @@
-//! The optimized plan as a tree of nodes with estimates, for `EXPLAIN (FORMAT JSON)`.
+//! The optimized plan as a tree of nodes with estimates, for the formats of `EXPLAIN` that PostgreSQL's clients read.
+use ancho_common::plan::scan::estimated_width;
 use datafusion::logical_expr::LogicalPlan;
 
 use super::names::unmarked;
@@ -9,15 +10,24 @@ use crate::{
     statistics::{self, Estimator},
 };
 
-#[derive(Debug)]
+/// The rows of each node for a user who may read only a part of a table, since any estimate would tell of the rest.
+const ASSUMED_ROWS: f64 = 1000.0;
+/// PostgreSQL's `cpu_tuple_cost`, so that `postgres_fdw` can weigh these costs against its own.
+const ROW_COST: f64 = 0.01;
+
+#[derive(Debug, Default)]
 pub struct Node {
     pub kind: String,
     /// Its expressions, as the text format shows them.
     pub details: String,
     /// The schema and the name of the table that it scans.
     pub relation: Option<(String, String)>,
-    /// `None` if the user may read only a part of a table.
-    pub rows: Option<f64>,
+    pub rows: f64,
+    /// Bytes per row.
+    pub width: usize,
+    /// The work before its first row, with that of its inputs.
+    pub startup_cost: f64,
+    pub total_cost: f64,
     pub inputs: Vec<Node>,
 }
 
@@ -45,11 +55,34 @@ fn node(plan: &LogicalPlan, estimator: Option<&Estimator>) -> Node {
         }
         _ => None,
     };
+    let rows = estimator.map_or(ASSUMED_ROWS, |estimator| estimator.rows(plan));
+    let inputs = Vec::from_iter(plan.inputs().into_iter().map(|input| node(input, estimator)));
+    let (startup_cost, total_cost) = costs(plan, rows, &inputs);
     Node {
         kind: kind.to_owned(),
         details: details.trim().to_owned(),
         relation,
-        rows: estimator.map(|estimator| estimator.rows(plan)),
-        inputs: plan.inputs().into_iter().map(|input| node(input, estimator)).collect(),
+        rows,
+        width: plan.schema().fields().iter().map(|field| estimated_width(field.data_type())).sum(),
+        startup_cost,
+        total_cost,
+        inputs,
     }
+}
+
+/// The cost of the first row and of all. An operator pays for each row that it collects and for each that it yields.
+fn costs(plan: &LogicalPlan, rows: f64, inputs: &[Node]) -> (f64, f64) {
+    let collected = match plan {
+        LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_) | LogicalPlan::Sort(_) | LogicalPlan::Window(_) => Some(0),
+        LogicalPlan::Join(_) => (0..inputs.len()).min_by(|a, b| inputs[*a].rows.total_cmp(&inputs[*b].rows)),
+        _ => None,
+    };
+    let (mut startup, mut total) = (0.0, rows * ROW_COST);
+    for (at, input) in inputs.iter().enumerate() {
+        let is_collected = collected == Some(at);
+        let all = input.total_cost + if is_collected { input.rows * ROW_COST } else { 0.0 };
+        startup += if is_collected { all } else { input.startup_cost };
+        total += all;
+    }
+    (startup, total)
 }

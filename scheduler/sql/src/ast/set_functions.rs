@@ -64,8 +64,12 @@ pub(crate) fn columns(name: &str, arguments: &[Expr]) -> Result<Vec<Column>> {
             subscripts(Some("n"), "ancho_series(1, array_upper($1, 1))")?,
         ],
         ("pg_options_to_table", 1) => vec![
-            column(Some("option_name"), arguments[0].clone(), "split_part($1, '=', 1)"),
-            column(Some("option_value"), arguments[0].clone(), "regexp_replace($1, '^[^=]*=?', '')"),
+            column(Some("option_name"), filled("CAST($1 AS TEXT[])", arguments)?, "split_part($1, '=', 1)"),
+            column(
+                Some("option_value"),
+                filled("CAST($1 AS TEXT[])", arguments)?,
+                "regexp_replace($1, '^[^=]*=?', '')",
+            ),
         ],
         ("aclexplode", 1) => vec![
             column(Some("grantor"), call("ancho_acl_grantors"), "CAST($1 AS oid)"),

@@ -82,6 +82,13 @@ impl Binder<'_> {
             [ast::ObjectNamePart::Identifier(only)] => folded(only),
             _ => call.name.to_string(),
         };
+        if name == crate::parse::whole_rows::ROW_OF
+            && let [FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table))] = arguments_of(call)
+        {
+            let table = table_name(table)?;
+            let row = self.table_row(table.table(), scope)?;
+            return row.ok_or_else(|| scope.unknown(&[table.table().to_owned(), "*".to_owned()]));
+        }
         if let Some(bound) = self.special_form(&name, call, scope)? {
             return Ok(bound);
         }

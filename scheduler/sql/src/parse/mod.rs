@@ -23,6 +23,7 @@ pub mod statement;
 mod subscript_targets;
 #[cfg(test)]
 mod tests;
+pub(crate) mod whole_rows;
 
 pub use ancho_core::sql_text::after_word;
 use ancho_core::{
@@ -104,7 +105,7 @@ fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFPars
 fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     let tokens = subscript_targets::rewritten(builtin_names::rewritten(tokens));
     let tokens = asof_join::marked(identity::rewritten(alter_table::rewritten(definitions::prepared(tokens))))?;
-    let tokens = frame_exclusion::moved(spellings::rewritten(tokens));
+    let tokens = whole_rows::called(frame_exclusion::moved(spellings::rewritten(tokens)));
     Ok(query_forms::rewritten(quantified_values::wrapped(qualified_operators::rewritten(tokens))))
 }
 

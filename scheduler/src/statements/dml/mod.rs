@@ -3,6 +3,7 @@
 //! Each becomes a query over the target and whatever else it reads, whose rows name the stored rows that go and hold the
 //! rows that take their place. So conditions, subqueries and joins mean what they mean in a query; and the write reads
 //! the same commits in all that it reads.
+pub(crate) mod ctid;
 mod generated;
 pub mod insert;
 mod merge;

@@ -1,6 +1,6 @@
 //! `t.ctid = u.ctid`, by which ORMs join the target of an `UPDATE` or `DELETE` to a second reference to its table.
 //!
-//! Rows have no `ctid`. But both references read the same commits, so they are at the same row just if its key is equal.
+//! Rows store no `ctid`. But both references read the same commits, so they are at the same row just if its key is equal.
 use ancho_common::error::{Error, Result};
 use ancho_control::state::Table;
 use ancho_planner::catalog::{keys::unique_key, object_name};
@@ -10,7 +10,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 
 use super::{folded, quoted};
 
-const CTID: &str = "ctid";
+pub(super) const CTID: &str = "ctid";
 
 /// Rewrites the conditions that the `WHERE` of a change's query joins by `AND`. Its first table is the target.
 pub(super) fn compare_keys(query: &mut Query, table: &Table) -> Result<()> {

@@ -20,6 +20,7 @@
 //! * [`stream`] – the transactions that apply change streams
 //! * `applied` – the DDL that a rollback does not undo
 mod applied;
+mod ctids;
 mod open;
 mod own;
 mod retries;
@@ -29,6 +30,7 @@ use ancho_common::error::{Error, ErrorKind};
 
 use crate::retry::surface;
 
+pub(crate) use ctids::{Ctid, Revision};
 pub(crate) use open::LostRun;
 pub use open::{Transaction, Transactions};
 pub(super) use own::{OwnWrite, OwnWrites};

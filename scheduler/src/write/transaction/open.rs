@@ -29,6 +29,7 @@ use uuid::Uuid;
 pub(crate) use self::definitions::LostRun;
 use super::{
     applied::{Applied, Summary},
+    ctids::Ctids,
     own::{OwnWrite, OwnWrites},
     retries::Retries,
 };
@@ -66,6 +67,7 @@ pub struct Transaction {
     reads: Arc<ReadSet>,
     /// What its DDL has read, to verify a constraint or to copy a table.
     premises: Arc<ReadSet>,
+    pub(crate) ctids: Mutex<Ctids>,
     inner: Mutex<Inner>,
 }
 
@@ -87,6 +89,8 @@ struct Inner {
     chosen: Option<Isolation>,
     /// The session's level when it first read or wrote.
     inherited: Isolation,
+    /// It has asked for row locks, so its reads are validated at any level.
+    locks_rows: bool,
     /// It had only read when its time ran out, and has let go of its snapshot.
     is_suspended: bool,
     /// What it had read changed before it got a new snapshot.
@@ -151,6 +155,7 @@ impl Transaction {
             is_committing: false,
             chosen: None,
             inherited: Isolation::Snapshot,
+            locks_rows: false,
             is_suspended: false,
             is_outdated: false,
             retry_key: None,
@@ -176,6 +181,7 @@ impl Transaction {
             queue: tokio::sync::Mutex::default(),
             reads: Arc::default(),
             premises: Arc::default(),
+            ctids: Mutex::default(),
             inner: Mutex::new(inner),
         }
     }
@@ -203,6 +209,11 @@ impl Transaction {
         }
         inner.chosen = level;
         Ok(())
+    }
+
+    /// Stands in for the locks of `FOR UPDATE`: the commit fails if another one has changed what this has read.
+    pub(crate) fn lock_rows(&self) {
+        self.inner.lock().locks_rows = true;
     }
 
     /// Whether it has reserved its tables.
@@ -599,7 +610,7 @@ impl Transactions {
         if own.is_empty() && definitions.is_none() {
             return Ok(());
         }
-        let is_serializable = isolation == Isolation::Serializable;
+        let is_serializable = isolation == Isolation::Serializable || transaction.inner.lock().locks_rows;
         if is_serializable
             && let Err(error) = self.writer.node.state().require(ClusterVersion::V2, "serializable isolation")
         {

@@ -177,7 +177,12 @@ fn explain_gives_json_with_estimates() {
         let explained = rows(&client, "EXPLAIN (FORMAT JSON, COSTS) SELECT k, pg_advisory_lock(1) FROM t").await?;
         let plan = &serde_json::from_str::<serde_json::Value>(&explained.concat())?[0]["Plan"];
         ensure!(plan["Plan Rows"] == 100 && plan["Plans"][0]["Relation Name"] == "t", "{plan}");
+        ensure!(plan["Plans"][0]["Total Cost"] == 1.0 && plan["Plans"][0]["Plan Width"] == 4, "{plan}");
         ensure!(rows(&client, "SELECT count(*) FROM pg_locks").await? == ["0"]);
+        ensure!(rows(&client, "EXPLAIN SELECT k FROM t").await?[0].starts_with("logical_plan|"));
+        let text = rows(&client, "SET explain_format = postgresql; EXPLAIN SELECT k FROM t").await?;
+        ensure!(text[0] == "TableScan on t  (cost=0.00..1.00 rows=100 width=4)", "{text:?}");
+        ensure!(rows(&client, "SHOW is_superuser; SHOW max_connections; SHOW ssl").await? == ["on", "1000", "off"]);
         let analyzed = rows(&client, "EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) SELECT * FROM t WHERE k % 2 = 0").await?;
         ensure!(serde_json::from_str::<serde_json::Value>(&analyzed.concat())?[0]["Plan"]["Actual Rows"] == 50);
         drop(client);
