@@ -158,13 +158,34 @@ pub(crate) enum Need {
     AllRows(TableName, &'static str),
     /// To replace or drop a function, if it exists.
     Function(Signature),
+    /// To own a table or view whose definition changes, if a policy or a view over a protected table depends on it.
+    Redefine(TableName),
 }
 
 impl Need {
     /// # Errors
     /// `PermissionDenied`, naming what the user lacks.
     pub(crate) fn check(&self, access: &Access, state: &ClusterState, dialect: SqlDialect) -> Result<()> {
+        self.check_privileges(access, state, dialect)?;
+        let check_table = |name: &TableName| {
+            state.check_redefinition(access, &|object| matches!(object, Owned::Table(own) if own == name))
+        };
         match self {
+            Self::Redefine(name) | Self::Table(Privilege::Drop, name) if state.has_relation(name) => check_table(name),
+            // Views and policies find a new table by the name of a former one.
+            Self::Create(name) if !state.has_relation(name) => check_table(name),
+            Self::Function(signature) => {
+                state.check_redefinition(access, &|object| matches!(object, Owned::Function(own) if own == signature))
+            }
+            Self::DropSchema(name) if !access.owns_object(&Owned::Schema(name.clone())) => state
+                .check_redefinition(access, &|object| object.schema() == Some(name.as_str()) && state.has_owned(object)),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_privileges(&self, access: &Access, state: &ClusterState, dialect: SqlDialect) -> Result<()> {
+        match self {
+            Self::Redefine(_) => Ok(()),
             Self::Role(role, what) => access.require_role(*role, what),
             Self::Table(Privilege::Select, name)
             | Self::Read(name)
@@ -233,10 +254,6 @@ impl Need {
                 secured.try_for_each(|name| state.check_whole_table(access, name, "DROP SCHEMA"))
             }
             Self::Function(signature) => {
-                // Who replaces it decides what the policies that call it pass.
-                for (table, _) in state.policies_calling(&BTreeSet::from([signature.clone()])) {
-                    access.unless(access.owns(&table), || format!("to own table {table}, whose policy calls it"))?;
-                }
                 let is_allowed = state.function(signature).is_none_or(|function| access.may_drop_function(function));
                 let name = &signature.name;
                 access.unless(is_allowed, || format!("to own function {name}, or DROP on schema {}", name.schema))

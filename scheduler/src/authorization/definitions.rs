@@ -3,13 +3,13 @@ use std::collections::BTreeMap;
 
 use ancho_common::{
     error::Result,
-    identity::Role,
+    identity::{ADMIN, Role},
     release::ClusterVersion,
     snapshot::{SnapshotLocation, address::Address},
     spec::{ClusterSpec, settings::snapshot_location, source::Location},
     table_options::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, cold::names_store},
 };
-use ancho_control::state::{Command, NewTable, ObjectChange, Privilege, TableName};
+use ancho_control::state::{Command, NewTable, ObjectChange, TableName};
 use futures::FutureExt;
 
 use crate::{
@@ -109,17 +109,12 @@ impl StatementContext {
     pub(crate) fn owner_of(&self, created: &TableName) -> Result<Option<String>> {
         let state = self.local_state();
         let access = self.access(&state)?;
-        let user = access.user();
+        let creator = state.creator_in(&access, &created.schema);
         let is_recorded = match state.cluster_version() >= ClusterVersion::V4 {
-            true => !access.has_role(Role::Admin) || state.user(user).is_some(),
+            // What the admins own has no recorded owner, but it may have default privileges.
+            true => creator != ADMIN || !state.default_grants().is_empty(),
             false => !access.has_role(Role::Write),
         };
-        if !is_recorded || created.is_temporary() {
-            return Ok(None);
-        }
-        // A view reads with its owner's privileges, and the state does not know the claims of a JWT.
-        let may_create = |name: &&str| state.access_of(name).holds_on_schema(Privilege::Create, &created.schema);
-        let mut candidates = [user].into_iter().chain(access.claimed_roles().iter().map(String::as_str));
-        Ok(Some(candidates.find(may_create).unwrap_or(user).to_owned()))
+        Ok((is_recorded && !created.is_temporary()).then(|| creator.to_owned()))
     }
 }

@@ -175,8 +175,14 @@ impl StatementContext {
             Some(Condition::DuplicateKey) => {
                 format!("a duplicate value violates the primary key or a unique constraint of table {table}")
             }
-            // These name only the constraint or the column.
-            Some(Condition::CheckViolation | Condition::NotNull) => return error,
+            // These quote no value, but they name columns.
+            Some(condition @ (Condition::CheckViolation | Condition::NotNull)) => {
+                if self.access(&self.local_state()).is_ok_and(|access| !access.sees_all_columns(table)) {
+                    let kind = if condition == Condition::NotNull { "NOT NULL" } else { "CHECK" };
+                    error.message = format!("a row of table {table} violates a {kind} constraint");
+                }
+                return error;
+            }
             _ if reads_rows && is_of_values => {
                 format!("a value or a constraint could not be evaluated for a row of table {table}; {WITHHELD_CAUSE}")
             }
@@ -189,6 +195,12 @@ impl StatementContext {
             error.message = message;
         }
         error
+    }
+
+    /// Suggests no column to a user from whom some are hidden.
+    pub(crate) fn hide_columns(&self, error: Error) -> Error {
+        let hides = self.is_authenticated() && self.access(&self.local_state()).is_ok_and(|own| own.has_hidden_columns());
+        if hides { error.without_suggested_columns() } else { error }
     }
 
     /// Replaces the message of an error that may quote a partition's key, unless the user may read its table.

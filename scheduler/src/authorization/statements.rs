@@ -40,7 +40,10 @@ pub(super) const DDL: &str = "ddl";
 pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<Need>> {
     Ok(match statement {
         Statement::Query(query) => of_query(query)?,
-        Statement::Explain { inner, .. } => needs(inner, state)?,
+        // The plan of a write names all columns of its table.
+        Statement::Explain { inner, .. } => {
+            needs(inner, state)?.into_iter().chain(target(inner)?.map(Need::WholeDefinition)).collect()
+        }
         Statement::Insert(statement) => of_insert(statement)?,
         Statement::Change(change) => of_change(change)?,
         Statement::CreateTable(create) => of_create_table(create)?,
@@ -55,10 +58,11 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::AlterTable(alter) => match (alter.index(), alter.new_name()) {
             (Some(statement), _) => of_index(statement, state),
             (None, Some(to)) => to_rename(&alter.target()?, &object_name(to)?),
-            (None, None) if alter.adds_constraint() => {
-                vec![Need::Table(Privilege::Alter, alter.target()?), Need::Table(Privilege::Select, alter.target()?)]
+            (None, None) => {
+                let name = alter.target()?;
+                let read = alter.adds_constraint().then(|| Need::Table(Privilege::Select, name.clone()));
+                [Need::Table(Privilege::Alter, name.clone()), Need::Redefine(name)].into_iter().chain(read).collect()
             }
-            (None, None) => vec![Need::Table(Privilege::Alter, alter.target()?)],
         },
         Statement::Optimize { name } | Statement::Analyze { name: Some(name) } => vec![on(Privilege::Alter, name)?],
         Statement::DiscardPending(name) => vec![on(Privilege::Alter, name)?, on(Privilege::Delete, name)?],
@@ -154,7 +158,7 @@ pub(super) fn to_append(name: &TableName, columns: Written) -> Vec<Need> {
 fn to_rename(name: &TableName, to: &TableName) -> Vec<Need> {
     let privileges: &[Privilege] = if name.schema == to.schema { &[Privilege::Alter] } else { &Privilege::OF_TABLES };
     let on_table = privileges.iter().map(|privilege| Need::Table(*privilege, name.clone()));
-    on_table.chain([Need::Create(to.clone())]).collect()
+    on_table.chain([Need::Create(to.clone()), Need::Redefine(name.clone())]).collect()
 }
 
 fn on(privilege: Privilege, name: &ObjectName) -> Result<Need> {

@@ -19,7 +19,8 @@ impl StatementContext {
     }
 
     fn audited<T>(&self, sql: &str, has_run: bool, outcome: Result<T>) -> Result<T> {
-        let outcome = outcome.map_err(|error| redacted_error(with_position(self.with_near_table(error), sql), sql));
+        let outcome = outcome.map_err(|error| self.with_near_table(self.hide_columns(error)));
+        let outcome = outcome.map_err(|error| redacted_error(with_position(error, sql), sql));
         let event = self.permit.lock().event;
         if (has_run && event.is_some()) || is_denial(&outcome) {
             self.record(event.unwrap_or("statement"), &redacted(sql), &outcome);

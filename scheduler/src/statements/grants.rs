@@ -1,4 +1,4 @@
-//! `GRANT`, `REVOKE` and `SHOW GRANTS`.
+//! `GRANT`, `REVOKE`, `ALTER DEFAULT PRIVILEGES` and `SHOW GRANTS`.
 use std::collections::BTreeSet;
 
 use ancho_common::{
@@ -12,11 +12,11 @@ use ancho_control::{
     raft::submit::propose,
     state::{
         ClusterState, Command, EVERYONE, GrantChange, Owned, Privilege, Securable, TableName, Update, UserChange,
-        column_grants::ColumnGrantChange, definitions::Step, roles::AccessChange,
+        column_grants::ColumnGrantChange, default_grants::{DefaultGrantChange, NewObjects}, definitions::Step, roles::AccessChange,
     },
 };
 use ancho_frontend::{caller::Caller, request::RequestContext};
-use ancho_planner::catalog::{names::Names, object_name};
+use ancho_planner::catalog::{DEFAULT_SCHEMA, names::Names, object_name};
 use ancho_sql::parse::statement::{after_keywords, takes};
 use datafusion::logical_expr::sqlparser::{
     ast::ObjectName,
@@ -55,6 +55,19 @@ enum Granted {
     ReadFiles,
     /// `None` is `ALL PRIVILEGES`.
     Privileges(Option<BTreeSet<Privilege>>, Columns, Objects),
+    Defaults(Defaults),
+}
+
+/// Privileges on what is yet to be created.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Defaults {
+    /// Without one, the current user.
+    creators: Vec<RoleSpec>,
+    /// Without one, all.
+    schemas: Vec<String>,
+    are_sequences: bool,
+    /// `None` is `ALL PRIVILEGES`.
+    named: Option<BTreeSet<Privilege>>,
 }
 
 /// Privileges, each with a column.
@@ -72,7 +85,10 @@ enum Objects {
 
 impl GrantStatement {
     pub(super) fn of(text: &Text, session: &Names<'_>) -> Result<Self> {
-        let read = parsed(text, |parser| Self::read(parser, text.verb() == Verb::Revoke));
+        let read = parsed(text, |parser| match text.verb() {
+            Verb::Alter => Self::read_defaults(parser),
+            verb => Self::read(parser, verb == Verb::Revoke),
+        });
         let mut statement = read.map_err(|error| unsupported(text).unwrap_or(error))?;
         if let Granted::Privileges(_, _, Objects::Tables(tables) | Objects::Sequences(tables)) = &mut statement.what {
             tables.iter_mut().try_for_each(|name| session.existing(name))?;
@@ -82,7 +98,36 @@ impl GrantStatement {
 
     fn read(parser: &mut Parser<'_>, revoke: bool) -> Result<Self, ParserError> {
         let only_option = revoke && takes(parser, "ADMIN OPTION FOR");
-        let mut what = granted(parser)?;
+        let what = granted(parser)?;
+        Self::read_grantees(parser, what, revoke, only_option)
+    }
+
+    fn read_defaults(parser: &mut Parser<'_>) -> Result<Self, ParserError> {
+        parser.expect_keywords(&[Keyword::DEFAULT, Keyword::PRIVILEGES])?;
+        let (mut creators, mut schemas) = (Vec::new(), Vec::new());
+        loop {
+            if creators.is_empty() && (takes(parser, "FOR ROLE") || takes(parser, "FOR USER")) {
+                creators = parser.parse_comma_separated(role_spec)?;
+            } else if schemas.is_empty() && takes(parser, "IN SCHEMA") {
+                schemas = names(parser)?;
+            } else {
+                break;
+            }
+        }
+        let revoke = parser.expect_one_of_keywords(&[Keyword::GRANT, Keyword::REVOKE])? == Keyword::REVOKE;
+        let mut named = None;
+        if !takes(parser, "ALL PRIVILEGES") && !takes(parser, "ALL") {
+            named = Some(names(parser)?.iter().map(|word| privilege(word)).collect::<Result<BTreeSet<_>, _>>()?);
+        }
+        let are_sequences = takes(parser, "ON SEQUENCES");
+        if !are_sequences {
+            parser.expect_keywords(&[Keyword::ON, Keyword::TABLES])?;
+        }
+        let what = Granted::Defaults(Defaults { creators, schemas, are_sequences, named });
+        Self::read_grantees(parser, what, revoke, false)
+    }
+
+    fn read_grantees(parser: &mut Parser<'_>, mut what: Granted, revoke: bool, only_option: bool) -> Result<Self, ParserError> {
         parser.expect_keyword(if revoke { Keyword::FROM } else { Keyword::TO })?;
         let users = parser.parse_comma_separated(grantee)?;
         if only_option || (!revoke && takes(parser, "WITH ADMIN OPTION")) {
@@ -98,10 +143,14 @@ impl GrantStatement {
         Ok(Self { revoke, what, users })
     }
 
-    /// Its first word.
+    /// Its first words.
     #[must_use]
     pub fn name(&self) -> &'static str {
-        if self.revoke { "REVOKE" } else { "GRANT" }
+        match self.what {
+            Granted::Defaults(_) => "ALTER DEFAULT PRIVILEGES",
+            _ if self.revoke => "REVOKE",
+            _ => "GRANT",
+        }
     }
 
     pub(crate) fn needs(&self, state: &ClusterState) -> Result<Vec<Need>> {
@@ -130,6 +179,8 @@ impl GrantStatement {
                 names.iter().map(|name| Need::Grantor(Owned::Schema(name.clone()))).collect()
             }
             Granted::Privileges(..) | Granted::ReadFiles => vec![admin()],
+            // It depends on who asks, and is checked with the changes.
+            Granted::Defaults(_) => Vec::new(),
         })
     }
 
@@ -146,7 +197,8 @@ impl GrantStatement {
             _ => None,
         });
         let Some(commands) = released.collect::<Option<Vec<Command>>>() else {
-            state.require(ClusterVersion::V4, "a grant of a role, or on a column")?;
+            let is_default = matches!(self.what, Granted::Defaults(_));
+            state.require(ClusterVersion::V4, if is_default { self.name() } else { "a grant of a role, or on a column" })?;
             return Box::pin(engine.change_access(&state, changes, caller)).await.map(|()| 0);
         };
         for command in commands {
@@ -197,9 +249,12 @@ impl GrantStatement {
         let (users, mut changes) = (self.grantees(request, state)?, Vec::new());
         match &self.what {
             Granted::ReadFiles => {}
+            Granted::Defaults(defaults) => changes = defaults.changes(self.revoke, &users, request, state)?,
             Granted::Privileges(named, columns, objects) => {
+                // Others must not get a view that reads with roles which its owner has lost.
+                changes.extend(state.changed_claims(&access_of(request, state)?));
                 let mut change = self.change(state, named.as_ref(), objects, users)?;
-                // A view without an owner reads every table, so only an admin may leave one behind.
+                // A view without an owner reads every unprotected table, so only an admin may leave one behind.
                 if self.revoke && named.is_none() && access_of(request, state)?.has_role(Role::Admin) {
                     change.privileges.insert(Privilege::Owner);
                 }
@@ -335,6 +390,45 @@ impl GrantStatement {
     }
 }
 
+impl Defaults {
+    fn changes(
+        &self,
+        revoke: bool,
+        grantees: &BTreeSet<String>,
+        request: &RequestContext,
+        state: &ClusterState,
+    ) -> Result<Vec<AccessChange>> {
+        let possible: BTreeSet<Privilege> = if self.are_sequences { OF_SEQUENCES.into() } else { Privilege::OF_TABLES.into() };
+        let privileges = self.named.clone().unwrap_or_else(|| possible.clone());
+        if let Some(privilege) = privileges.difference(&possible).next() {
+            let kind = if self.are_sequences { "sequences" } else { "tables" };
+            let text = format!("{} is not a privilege on {kind}", privilege.name());
+            return Err(Error::invalid(text).refined(Refinement::BadGrant));
+        }
+        let (access, mut changes) = (access_of(request, state)?, Vec::new());
+        for schema in self.schemas.iter().cloned().map(Some).chain(self.schemas.is_empty().then_some(None)) {
+            let mut creators = resolved(&self.creators, request);
+            if creators.is_empty() {
+                creators.insert(state.creator_in(&access, schema.as_deref().unwrap_or(DEFAULT_SCHEMA)).to_owned());
+            }
+            for creator in creators {
+                // What the role write has created may show any table, so only admins grant on it.
+                let is_own = access.inherits(&creator) && !access.has_role(Role::Write);
+                access.unless(is_own || access.has_role(Role::Admin) || !state.has_role(&creator), || {
+                    format!("the role admin, or the privileges of role {creator} without the role write")
+                })?;
+                if revoke && schema.is_none() && grantees.contains(&creator) {
+                    return Err(Error::unsupported("revoking the default privileges of an owner is not supported"));
+                }
+                let on = NewObjects { creator, schema: schema.clone(), are_sequences: self.are_sequences };
+                let (privileges, grantees) = (privileges.clone(), grantees.clone());
+                changes.push(AccessChange::Defaults(DefaultGrantChange { revoke, on, privileges, grantees }));
+            }
+        }
+        Ok(changes)
+    }
+}
+
 fn no_schema(name: &str) -> Error {
     Error::not_found(format!("schema {name} does not exist")).in_postgresql(Refinement::UnknownSchema)
 }
@@ -358,14 +452,16 @@ fn are_sequences(state: &ClusterState, on: &Objects, objects: &BTreeSet<Securabl
 
 /// The refusal of a form that PostgreSQL has, for a statement that could not be read.
 fn unsupported(text: &Text) -> Option<Error> {
-    const OPEN: [&str; 8] =
-        ["FUNCTION", "FUNCTIONS", "ROUTINE", "ROUTINES", "PROCEDURE", "DATABASE", "TYPE", "LANGUAGE"];
+    const OPEN: [&str; 9] =
+        ["FUNCTION", "FUNCTIONS", "ROUTINE", "ROUTINES", "PROCEDURE", "DATABASE", "TYPE", "TYPES", "LANGUAGE"];
     let tokens: Vec<_> = significant(text).collect();
     let why = tokens.windows(2).find_map(|pair| {
         if pair[0].is("GRANT") && pair[1].is("OPTION") {
             Some("GRANT OPTION is not supported; admins and owners grant privileges")
         } else if (pair[0].is("ON") || pair[0].is("ALL")) && OPEN.iter().any(|word| pair[1].is(word)) {
             Some("privileges on functions, types and the database are not supported; every user may use them")
+        } else if pair[0].is("ON") && pair[1].is("SCHEMAS") {
+            Some("default privileges on schemas are not supported")
         } else {
             (pair[1].is("REFERENCES") || pair[1].is("TRIGGER"))
                 .then_some("the privileges REFERENCES and TRIGGER are not supported; nothing needs them")

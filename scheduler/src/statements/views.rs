@@ -104,6 +104,8 @@ impl CreateView {
             return Ok(0);
         }
         let view = Box::pin(self.planned(engine, state)).await?;
+        let claims = state.changed_claims(&engine.access(state)?).filter(|_| !self.name.is_temporary());
+        Box::pin(engine.change_access(state, Vec::from_iter(claims), &caller.unnamed())).await?;
         self.define(view, engine, caller).await
     }
 

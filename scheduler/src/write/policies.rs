@@ -133,13 +133,13 @@ async fn passing(
     plan_reading(&session, query, passing, None).boxed().await
 }
 
-/// The policies for inserted rows as an expression that a template can keep.
+/// The policies for the new rows of an `INSERT` or `UPDATE` as an expression that a template can keep.
 #[derive(Debug)]
-pub(crate) struct InsertCheck(Evaluator);
+pub(crate) struct RowCheck(Evaluator);
 
-impl InsertCheck {
+impl RowCheck {
     /// `None` unless they depend on nothing but the values that the statement gives.
-    pub(crate) async fn of(session: &SessionState, rules: &WriteRules, table: &Table) -> Option<Self> {
+    pub(crate) async fn of(session: &SessionState, rules: &WriteRules, command: PolicyCommand, table: &Table) -> Option<Self> {
         let (schema, generation) = (input_schema(table).ok()?, table.generation().ok()?);
         // Times are read in the session's zone, and generated values come later.
         let mut differing = schema.fields().iter().filter(|field| {
@@ -149,7 +149,7 @@ impl InsertCheck {
             return None;
         }
         let rows = table_of(RecordBatch::new_empty(schema)).ok()?;
-        let plan = passing(session, rules, PolicyCommand::Insert, rows).boxed().await.ok()?;
+        let plan = passing(session, rules, command, rows).boxed().await.ok()?;
         let LogicalPlan::Projection(Projection { input: barrier, .. }) = plan else { return None };
         let [LogicalPlan::Filter(policy)] = barrier.inputs()[..] else { return None };
         if !is_barrier(&barrier) || policy.predicate.exists(|part| Ok(varies(part))).ok()? {

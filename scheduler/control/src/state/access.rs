@@ -133,9 +133,12 @@ impl Access {
     }
 
     /// # Errors
-    /// `PermissionDenied`, naming the privilege and the column.
+    /// `PermissionDenied`, naming the privilege, and the column unless that is hidden.
     pub fn require_column(&self, privilege: Privilege, name: &TableName, column: &str) -> Result<()> {
-        let needs = || format!("{} on column {column} of table {name}", privilege.name());
+        let needs = || match self.sees_column(name, column) {
+            true => format!("{} on column {column} of table {name}", privilege.name()),
+            false => format!("{} on table {name}, or on each column that the statement uses", privilege.name()),
+        };
         self.unless(self.holds_on_column(privilege, name, column), needs)
     }
 
@@ -151,9 +154,23 @@ impl Access {
         self.sees_all_columns(name) || self.has_column_grant(name, &|grant| grant.column == column)
     }
 
+    /// `DELETE` cannot be granted on columns, so it shows no further one to a user who has column grants.
     #[must_use]
     pub fn sees_all_columns(&self, name: &TableName) -> bool {
-        Privilege::OF_TABLES.iter().any(|privilege| self.holds(*privilege, name))
+        let counts = |privilege| privilege != Privilege::Delete || !self.has_column_grant(name, &|_| true);
+        Privilege::OF_TABLES.iter().any(|privilege| self.holds(*privilege, name) && counts(*privilege))
+    }
+
+    /// Whether there is a table or view of which the user sees only some columns.
+    #[must_use]
+    pub fn has_hidden_columns(&self) -> bool {
+        self.columns.iter().any(|(name, grant)| self.inherits(&grant.grantee) && !self.sees_all_columns(name))
+    }
+
+    /// Whether a view that has lost its owner reads with it.
+    #[must_use]
+    pub fn is_nobody(&self) -> bool {
+        self.user == NOBODY && !self.has_role(Role::Admin)
     }
 
     /// `USAGE`, `SELECT` or `UPDATE` on a sequence. On its schema, `INSERT` stands for `USAGE`.
@@ -437,7 +454,7 @@ impl ClusterState {
         let (mut pending, mut seen) = (vec![name.clone()], BTreeSet::new());
         while let Some(name) = pending.pop() {
             let Some(view) = self.view(&name).filter(|_| seen.insert(name.clone())) else { continue };
-            let mut owners: Vec<Access> = self.granted_owners(&name).map(|user| self.access_of(user)).collect();
+            let mut owners: Vec<Access> = self.granted_owners(&name).map(|user| self.as_owner(user, access)).collect();
             if name.is_temporary() {
                 owners.push(access.clone());
             }
@@ -456,7 +473,7 @@ impl ClusterState {
         if found.iter().all(|name| self.row_security(name).is_none()) {
             return found;
         }
-        let owner = self.view_access(&view.name).unwrap_or_else(|| caller.clone());
+        let owner = self.view_access(&view.name, caller);
         let mut open = Vec::from_iter(&view.reads);
         while let Some(name) = open.pop() {
             let Some(security) = self.restriction(&owner, name) else { continue };
@@ -467,24 +484,33 @@ impl ClusterState {
         found
     }
 
-    /// With whose rights a view reads. `None` for a temporary one, which reads with the caller's.
+    /// With whose rights a view reads. A temporary one reads with the caller's.
     #[doc(hidden)]
     #[must_use]
-    pub fn view_access(&self, name: &TableName) -> Option<Access> {
+    pub fn view_access(&self, name: &TableName, caller: &Access) -> Access {
         if name.is_temporary() {
-            return None;
+            return caller.clone();
         }
         if let Some(owner) = self.granted_owners(name).next() {
-            return Some(self.access_of(owner));
+            return self.as_owner(owner, caller);
         }
         let Some(creator) = self.accounts.owners.of(&Owned::Table(name.clone())) else {
-            return Some(Access::unrestricted());
+            return Access::unrestricted();
         };
         // Its creator had the role write, and it outlasts that.
-        let mut access = self.access_of(creator);
+        let mut access = self.as_owner(creator, caller);
         let least = if creator == NOBODY { Role::Read } else { Role::Write };
         access.role = access.role.max(Some(least));
-        Some(access)
+        access
+    }
+
+    /// What the owner of a view may do. The user of a JWT has the roles that it names: those of now if that is the caller.
+    fn as_owner(&self, owner: &str, caller: &Access) -> Access {
+        match self.is_subject(owner) {
+            true if caller.user() == owner => caller.clone(),
+            true => self.assemble(owner, None, true, self.recorded_claims(owner)),
+            false => self.access_of(owner),
+        }
     }
 
     /// Checks that a user may read local files with `what`.

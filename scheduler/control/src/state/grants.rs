@@ -10,6 +10,7 @@ use std::{
 
 use ancho_core::{
     error::{Error, Refinement},
+    identity::ADMIN,
     release::ClusterVersion,
 };
 use serde::{Deserialize, Serialize};
@@ -232,14 +233,14 @@ impl ClusterState {
     }
 
     pub(super) fn check_creator(&self, user: &str) -> Result<(), Error> {
-        if self.user(user).is_none() && !self.is_subject(user) {
+        if self.user(user).is_none() && !self.is_subject(user) && user != ADMIN {
             return Err(no_user(user));
         }
-        self.check_room_for(1)
+        self.check_room_for(1 + self.default_grants().iter().filter(|grant| grant.on.creator == user).count())
     }
 
     pub(super) fn check_room_for(&self, more: usize) -> Result<(), Error> {
-        let more = more.saturating_add(self.column_grants().count());
+        let more = more.saturating_add(self.column_grants().count() + self.default_grants().len());
         if self.grants.0.values().map(|grants| grants.len()).sum::<usize>().saturating_add(more) > MAX_GRANTS {
             return Err(Error::invalid(format!("a cluster can have at most {MAX_GRANTS} grants; grant on schemas")));
         }
@@ -254,8 +255,10 @@ impl ClusterState {
         let object = Securable::Table(name.clone());
         let existed = self.has_securable(&object);
         let outcome = self.execute_any(command, now_ms)?;
-        if self.has_securable(&object) && (!existed || self.view(&name) != former_view.as_ref()) {
+        if self.has_securable(&object) && !existed {
             self.record_creator(user, &name);
+        } else if self.has_securable(&object) && self.view(&name) != former_view.as_ref() {
+            self.record_author(user, &name);
         }
         Ok(outcome)
     }
@@ -268,7 +271,7 @@ impl ClusterState {
 
     /// A number that falls whenever something that has grants is dropped.
     pub(super) fn count_securables(&self) -> usize {
-        let has_grants = !(self.grants.is_empty() && self.accounts.columns.is_empty());
+        let has_grants = !(self.grants.is_empty() && self.accounts.columns.is_empty() && self.default_grants().is_empty());
         if !has_grants && self.accounts.owners.is_empty() && self.policies.is_empty() {
             return 0;
         }
@@ -278,6 +281,7 @@ impl ClusterState {
 
     pub(super) fn forget_grants_on_dropped(&mut self) {
         self.forget_policies_on_dropped();
+        self.forget_default_grants_on_dropped();
         let tables: BTreeSet<&TableName> = self.listed().map(|table| &table.name).collect();
         let kept = self.grants.filtered(&|_, (object, _)| {
             matches!(object, Securable::Table(name) if tables.contains(name)) || self.has_securable(object)

@@ -25,8 +25,11 @@ mod commit_log;
 mod constraints;
 mod datasets;
 #[doc(hidden)]
+pub mod default_grants;
+#[doc(hidden)]
 pub mod definitions;
 mod departures;
+mod dependencies;
 #[doc(hidden)]
 pub mod details;
 #[doc(hidden)]

@@ -10,7 +10,7 @@ use std::{
 
 use ancho_core::{
     error::{Error, Refinement, Result},
-    identity::{ADMIN, Role},
+    identity::{ADMIN, Credential, Identity, Role},
     release::ClusterVersion,
     spec::query::{QueryOwner, StoredQuery},
 };
@@ -203,7 +203,9 @@ impl ClusterState {
         let mut table = Table::clone(table);
         if let Some(dataset) = &mut table.dataset {
             let id = self.user(owner).map_or(owner, |user| user.id.as_str()).to_owned();
-            let owner = (owner != ADMIN).then(|| QueryOwner { name: owner.to_owned(), id, role: None });
+            let identity = Identity { name: owner.to_owned(), role: None, id, credential: Credential::External };
+            let Identity { name, id, .. } = identity.claiming(self.recorded_claims(owner).iter().map(String::as_str));
+            let owner = (owner != ADMIN).then_some(QueryOwner { name, id, role: None });
             let mut spec = dataset.spec()?;
             let query = StoredQuery { owner, ..spec.query().unwrap_or_default() };
             spec.set_query(&query)?;
@@ -218,16 +220,37 @@ impl ClusterState {
         self.grants = self.grants.filtered(&|_, grant| *grant != owned);
     }
 
+    /// Who owns what a user creates in a schema. A claimed role that allows it does, so that the right ends with the claim.
+    #[must_use]
+    pub fn creator_in<'a>(&self, access: &'a Access, schema: &str) -> &'a str {
+        let user = access.user();
+        if access.has_role(Role::Admin) && self.user(user).is_none() {
+            return ADMIN;
+        }
+        let may_create = |name: &&str| self.access_of(name).holds_on_schema(Privilege::Create, schema);
+        let mut candidates = [user].into_iter().chain(access.claimed_roles().iter().map(String::as_str));
+        candidates.find(may_create).unwrap_or(user)
+    }
+
+    /// Gives a new table or view its owner and its default privileges.
+    pub(super) fn record_creator(&mut self, user: &str, name: &TableName) {
+        self.record_author(user, name);
+        self.grant_defaults(user, name);
+    }
+
     /// Notes who has created a table or view, or replaced a view. A view reads with its owner's privileges, so one who
     /// lacks them takes it over, and the former owner keeps the privileges on it.
-    pub(super) fn record_creator(&mut self, user: &str, name: &TableName) {
+    pub(super) fn record_author(&mut self, user: &str, name: &TableName) {
+        if user == ADMIN {
+            return;
+        }
         let (object, securable) = (Owned::Table(name.clone()), Securable::Table(name.clone()));
         if self.cluster_version < ClusterVersion::V4 {
             self.grants.of_mut(user).insert((securable, Privilege::Owner));
             return;
         }
         let access = self.access_of(user);
-        if self.owner(&object).is_some_and(|owner| access.inherits(owner) || access.has_role(Role::Admin)) {
+        if self.owner(&object).is_some() && access.owns(name) {
             return;
         }
         for former in self.granted_owners(name).map(str::to_owned).collect::<Vec<_>>() {
@@ -305,6 +328,8 @@ impl ClusterState {
             let (objects, privileges) = held.iter().cloned().unzip();
             self.change_grants(&GrantChange { revoke: true, privileges, objects, users: [role.clone()].into() })?;
             self.rename_column_grantee(role, None);
+            self.rename_in_default_grants(role, None);
+            self.set_claims(role, BTreeSet::new())?;
             self.accounts.file_readers.remove(role);
             self.forget_user_in_dropped(role);
             self.replace_in_policies(role, None);

@@ -15,10 +15,9 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Access, ClusterState, ColumnSummary, Outcome, Partitions, Privilege, TableName,
+    Access, ClusterState, ColumnSummary, MAX_COMMENT_BYTES, Outcome, Partitions, Privilege, TableName,
     apply::Applied,
     functions::{Bindings, Signature, bound_function},
-    undo::DroppedTable,
 };
 
 /// Most policies of a cluster, and of one table.
@@ -124,6 +123,8 @@ pub struct Policy {
     pub roles: BTreeSet<String>,
     pub using: Option<RowCondition>,
     pub check: Option<RowCondition>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comment: Option<String>,
 }
 
 impl Policy {
@@ -137,6 +138,9 @@ impl Policy {
     }
 
     fn validate(&self) -> Result<()> {
+        if self.comment.as_ref().is_some_and(|text| text.len() > MAX_COMMENT_BYTES) {
+            return Err(too_large(format!("a comment exceeds the limit of {MAX_COMMENT_BYTES} bytes")));
+        }
         let wrong = |text: &str| Err(Error::invalid(text).with(Condition::Syntax));
         match self.command {
             PolicyCommand::Select | PolicyCommand::Delete if self.check.is_some() => {
@@ -216,6 +220,10 @@ pub enum PolicyAction {
     },
     Drop {
         name: String,
+    },
+    Comment {
+        name: String,
+        text: Option<String>,
     },
     /// Gives a table that `RESTORE … AS` has created all that its original has.
     Copy {
@@ -376,7 +384,11 @@ impl ClusterState {
             PolicyAction::Alter { name, roles, using, check } => {
                 let old = take(&name)?;
                 let (roles, using, check) = (roles.unwrap_or(old.roles), using.or(old.using), check.or(old.check));
-                Some((name, Policy { is_permissive: old.is_permissive, command: old.command, roles, using, check }))
+                Some((name, Policy { is_permissive: old.is_permissive, command: old.command, roles, using, check, comment: old.comment }))
+            }
+            PolicyAction::Comment { name, text } => {
+                let old = take(&name)?;
+                Some((name, Policy { comment: text, ..old }))
             }
             PolicyAction::Rename { name, to } => Some((to, take(&name)?)),
             PolicyAction::Drop { name } => take(&name).map(|_| None)?,
@@ -473,19 +485,21 @@ impl ClusterState {
 
     /// Takes from a state that is shown to a user what tells of rows and columns that the user may not read.
     pub(super) fn hide_statistics(&mut self, access: &Access) {
-        let hidden = self.tables.values().filter(|table| self.hides_part(access, &table.name));
+        let is_hidden = |name: &TableName| self.hides_part(access, name) || !access.sees_all_columns(name);
+        let hidden = self.tables.values().filter(|table| is_hidden(&table.name));
         let hidden: BTreeSet<TableId> = hidden.map(|table| table.id).collect();
         for id in &hidden {
             if let Some(table) = self.tables.get_mut(id).map(Arc::make_mut) {
                 (table.version, table.partitions) = (0, Partitions::default());
                 table.columns.fill(ColumnSummary::default());
+                if !access.sees_all_columns(&table.name) {
+                    table.partition_spec.expressions.clear();
+                }
             }
             self.snapshots.published.remove(id);
             self.relayouts.remove(id);
         }
-        let is_owner = |dropped: &DroppedTable| access.owns(&dropped.table.name) || access.bypasses_policies();
-        let is_secured = |dropped: &DroppedTable| dropped.security.as_ref().is_some_and(|own| own.is_enabled);
-        self.undo.dropped.retain(|_, dropped| !is_secured(dropped) || is_owner(dropped));
+        self.undo.dropped.retain(|_, dropped| !dropped.restricts(access));
         if !hidden.is_empty() {
             let all = std::mem::take(&mut self.written);
             for (request, record) in all.latest() {

@@ -6,17 +6,19 @@ use std::{
 
 use ancho_core::{
     error::{Error, Refinement, Result},
-    identity::{ADMIN, JWT_PREFIX},
+    identity::{ADMIN, JWT_PREFIX, Role},
     limits::too_large,
     release::ClusterVersion,
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
+    access::Access,
     apply::Applied,
     cluster::ClusterState,
     column_grants::ColumnGrantChange,
     command::Outcome,
+    default_grants::DefaultGrantChange,
     file_readers::EVERYONE,
     grants::GrantChange,
     owners::Owned,
@@ -52,6 +54,9 @@ pub(crate) struct Roles {
     attributes: BTreeMap<String, RoleAttributes>,
     /// For each member its roles, and whether it may grant them to others.
     memberships: BTreeMap<String, BTreeMap<String, bool>>,
+    /// For the user of a JWT, the claimed roles with which that user's views read.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    claims: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// A part of a statement about roles, owners or privileges. All parts of a statement are applied, or none.
@@ -61,6 +66,12 @@ pub enum AccessChange {
     User(UserChange),
     Grants(GrantChange),
     Columns(ColumnGrantChange),
+    Defaults(DefaultGrantChange),
+    /// The roles that a user's JWT names now.
+    Claims {
+        user: String,
+        roles: BTreeSet<String>,
+    },
     /// `None` keeps an attribute.
     Attributes {
         role: String,
@@ -105,7 +116,7 @@ pub enum AccessChange {
 
 impl Roles {
     pub(super) fn is_empty(&self) -> bool {
-        self.attributes.is_empty() && self.memberships.is_empty()
+        self.attributes.is_empty() && self.memberships.is_empty() && self.claims.is_empty()
     }
 
     /// Without the other members and their roles.
@@ -113,6 +124,7 @@ impl Roles {
         let mut shown = self.clone();
         shown.attributes.retain(|name, _| is_shown(name));
         shown.memberships.retain(|name, _| is_shown(name));
+        shown.claims.retain(|name, _| is_shown(name));
         shown
     }
 
@@ -123,6 +135,7 @@ impl Roles {
     fn mentions(&self, name: &str) -> bool {
         self.attributes.contains_key(name)
             || self.memberships.iter().any(|(member, roles)| member == name || roles.contains_key(name))
+            || self.claims.values().any(|roles| roles.contains(name))
     }
 
     /// Moves everything about a role to another name, or forgets it.
@@ -131,6 +144,12 @@ impl Roles {
         rename_key(&mut self.memberships, name, to);
         self.memberships.retain(|_, roles| {
             rename_key(roles, name, to);
+            !roles.is_empty()
+        });
+        self.claims.retain(|_, roles| {
+            if roles.remove(name) {
+                roles.extend(to.map(str::to_owned));
+            }
             !roles.is_empty()
         });
     }
@@ -192,6 +211,39 @@ impl ClusterState {
         })
     }
 
+    /// The roles that a user's JWT named when they were last recorded. A claim cannot make its subject a user.
+    pub(super) fn recorded_claims(&self, user: &str) -> Vec<String> {
+        let roles = self.accounts.roles.claims.get(user).into_iter().flatten();
+        roles.filter(|role| !self.role_attributes(role).can_login).cloned().collect()
+    }
+
+    /// What lets the views of a JWT's user read with the roles that it names, unless they do already.
+    #[must_use]
+    pub fn changed_claims(&self, access: &Access) -> Option<AccessChange> {
+        let (user, roles) = (access.user(), BTreeSet::from_iter(access.claimed_roles().iter().cloned()));
+        let is_new = self.is_subject(user) && !self.recorded_claims(user).iter().eq(&roles);
+        (is_new && !access.has_role(Role::Admin)).then(|| AccessChange::Claims { user: user.to_owned(), roles })
+    }
+
+    pub(super) fn set_claims(&mut self, user: &str, roles: BTreeSet<String>) -> Result<()> {
+        self.check_room_for_members(roles.len())?;
+        let claims = &mut Arc::make_mut(&mut self.accounts.roles).claims;
+        if roles.is_empty() {
+            claims.remove(user);
+        } else {
+            claims.insert(user.to_owned(), roles);
+        }
+        Ok(())
+    }
+
+    fn check_room_for_members(&self, more: usize) -> Result<()> {
+        let claimed: usize = self.accounts.roles.claims.values().map(BTreeSet::len).sum();
+        if (self.memberships().count() + claimed).saturating_add(more) > MAX_MEMBERSHIPS {
+            return Err(too_large(format!("a cluster can have at most {MAX_MEMBERSHIPS} memberships of roles")));
+        }
+        Ok(())
+    }
+
     /// These roles and all that they belong to. With `only_inherited`, the search stops at a role with `NOINHERIT`.
     pub(super) fn roles_above<'a>(&'a self, mut open: Vec<&'a str>, only_inherited: bool) -> BTreeSet<String> {
         let mut found = BTreeSet::new();
@@ -230,6 +282,8 @@ impl ClusterState {
             AccessChange::User(change) => self.change_users(change, now_ms).map(drop),
             AccessChange::Grants(change) => self.change_grants(&change).map(drop),
             AccessChange::Columns(change) => self.change_column_grants(&change),
+            AccessChange::Defaults(change) => self.change_default_grants(&change),
+            AccessChange::Claims { user, roles } => self.set_claims(&user, roles),
             AccessChange::Attributes { role, can_login, inherits, bypasses_policies } => {
                 self.check_stored(&role)?;
                 let former = self.role_attributes(&role);
@@ -295,7 +349,9 @@ impl ClusterState {
         let granted = granted.or_else(|| on_column().map(|(table, _)| format!("table {table}")));
         let named = || self.policies().find(|(.., policy)| policy.roles.contains(role));
         let by_policy = || named().map(|(table, name, _)| format!("is named by policy {name} of table {table}"));
-        granted.map(|object| format!("has privileges on {object}")).or_else(by_policy)
+        let in_defaults = self.default_grants().iter().any(|grant| grant.names(role));
+        let by_default = || in_defaults.then(|| "is named by default privileges".to_owned());
+        granted.map(|object| format!("has privileges on {object}")).or_else(by_policy).or_else(by_default)
     }
 
     fn change_members(
@@ -307,10 +363,7 @@ impl ClusterState {
     ) -> Result<()> {
         roles.iter().try_for_each(|role| self.check_stored(role))?;
         self.check_roles(members)?;
-        let more = if revoke { 0 } else { roles.len().saturating_mul(members.len()) };
-        if self.memberships().count().saturating_add(more) > MAX_MEMBERSHIPS {
-            return Err(too_large(format!("a cluster can have at most {MAX_MEMBERSHIPS} memberships of roles")));
-        }
+        self.check_room_for_members(if revoke { 0 } else { roles.len().saturating_mul(members.len()) })?;
         for role in roles {
             let above = self.roles_above(vec![role.as_str()], false);
             if let Some(member) = members.intersection(&above).next().filter(|_| !revoke) {
@@ -338,6 +391,7 @@ impl ClusterState {
         }
         self.rename_owner(name, to);
         self.rename_column_grantee(name, to);
+        self.rename_in_default_grants(name, to);
         self.replace_in_policies(name, to);
     }
 }

@@ -1,5 +1,8 @@
 //! Users, their API keys, and what their tokens are checked against.
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use ancho_core::{
     error::{Error, ErrorKind, Refinement, Result},
@@ -14,6 +17,7 @@ use super::{
     cluster::ClusterState,
     column_grants::ColumnGrants,
     command::Outcome,
+    default_grants::DefaultGrant,
     file_readers::FileReaders,
     owners::Owners,
     roles::{Roles, rename_key},
@@ -75,6 +79,8 @@ pub(crate) struct Accounts {
     pub(super) columns: Arc<ColumnGrants>,
     #[serde(default, skip_serializing_if = "Owners::is_empty")]
     pub(super) owners: Arc<Owners>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) defaults: Arc<BTreeSet<DefaultGrant>>,
 }
 
 impl Accounts {
@@ -90,6 +96,7 @@ impl Accounts {
             roles: Arc::new(self.roles.only(&is_shown)),
             columns: self.columns.filtered(&|_, grant| is_shown(&grant.grantee)),
             owners: self.owners.filtered(&|_, owner| is_shown(owner)),
+            defaults: Arc::default(),
         }
     }
 
@@ -101,6 +108,7 @@ impl Accounts {
             && self.roles.is_empty()
             && self.columns.is_empty()
             && self.owners.is_empty()
+            && self.defaults.is_empty()
     }
 }
 

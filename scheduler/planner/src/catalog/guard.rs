@@ -5,7 +5,7 @@
 //! can be scanned only after the binder has applied them. A plan that has reached it by another way is refused.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{error::Result as CommonResult, identity::Role, ids::TableId};
+use ancho_common::{error::{Error, Result as CommonResult}, identity::Role, ids::TableId};
 use ancho_control::state::{
     Access, ClusterState, Privilege, TableName, is_internal_schema, is_temporary_schema, policies::RowSecurity,
 };
@@ -48,6 +48,8 @@ const OF_STATE: [&str; 16] = [
     "workload_classes",
     "writes",
 ];
+/// Those of them that get columns and counts from the nodes, and so leave out a table of which a part is hidden.
+const OF_LAYOUTS: [&str; 2] = ["clustering_advice", "reorders"];
 /// System tables that leave out the rows of other users themselves.
 const SELF_FILTERING: [&str; 3] = ["queries", "sessions", "statement_shapes"];
 
@@ -190,6 +192,12 @@ impl Guard {
 
     /// The table as the binder gets it. `is_target`: with the IDs of the rows that the statement changes.
     fn protected(&self, name: &TableName, table: Arc<dyn TableProvider>, is_target: bool) -> Arc<dyn TableProvider> {
+        // Nothing tells which rows and columns its last owner could read.
+        if self.reader.is_nobody() && self.state.is_protected(name) {
+            let text = "permission denied: a view without an owner cannot read a table with row-level security or column \
+                        grants; give it one with ALTER VIEW … OWNER TO";
+            return Arc::new(Protected::new(table, policies::reference(name), Err(Error::permission_denied(text))));
+        }
         if !self.state.hides_part(&self.reader, name) {
             if self.in_view {
                 self.applied.lock().insert(name.clone());
@@ -261,7 +269,7 @@ impl Guard {
             Some(guard) => Self::clone(&guard),
             None => Self::new(session, session.catalog_list().catalog(CATALOG)?, Access::unrestricted(), state, None),
         };
-        let reader = state.view_access(view).unwrap_or_else(|| guard.access.clone());
+        let reader = state.view_access(view, &guard.access);
         let mut session = Box::new(session.clone());
         Self { in_view: true, reader, ..guard }.apply(&mut session);
         Some(session)
@@ -331,10 +339,14 @@ impl SchemaProvider for GuardedSchema {
             if let Some(role) = role_for_system_table(table) {
                 access.require_role(role, &format!("system.{table}"))?;
             }
-            return match OF_STATE.contains(&table) {
-                true => system::table_for(table, &state.visible_to(access), &RunningLoads::default(), access),
-                false => self.inner.table(table).await,
-            };
+            if !OF_STATE.contains(&table) {
+                return self.inner.table(table).await;
+            }
+            let mut visible = state.visible_to(access);
+            if OF_LAYOUTS.contains(&table) {
+                visible.tables.retain(|_, own| access.sees_all_columns(&own.name) && !state.hides_part(access, &own.name));
+            }
+            return system::table_for(table, &visible, &RunningLoads::default(), access);
         }
         let is_target = target.as_ref().is_some_and(|name| name.table == table && rows_schema(name) == self.name);
         let name = TableName { schema: self.name.clone(), table: table.to_owned() };

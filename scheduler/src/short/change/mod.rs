@@ -160,6 +160,12 @@ impl Run {
     /// Changes the rows that the owners have found.
     async fn write(self, engine: Arc<Engine>, found: Vec<GetResult>, caller: Caller) -> Option<Result<u64>> {
         let rows = self.changes(&found)?;
+        if let Some(check) = &self.template.check {
+            // The ordinary path reports a row that fails.
+            let fields = self.table.schema.0.fields();
+            let new = RecordBatch::try_new(nullable(fields), rows.columns().get(..fields.len())?.to_vec()).ok()?;
+            check.accepts(&new).then_some(())?;
+        }
         let is_serializable = caller.context().settings.isolation.is_none_or(|level| level == Isolation::Serializable);
         let set = match is_serializable && rows.num_rows() > 0 {
             true => Arc::new(self.template.plan.reads(&self.table, &self.keys, rows.num_rows())?),

@@ -7,7 +7,7 @@ use ancho_common::{
     release::ClusterVersion,
     sql_text::{Shape, Text},
 };
-use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_control::state::{ClusterState, Table, TableName, policies::PolicyCommand};
 use ancho_frontend::request::RequestContext;
 use ancho_planner::{
     attempt::Attempt,
@@ -31,7 +31,7 @@ use crate::{
         dml::{Change, Planned, with_typed_parameters},
         statement::Statement,
     },
-    write::fitted_to,
+    write::{fitted_to, policies::RowCheck},
 };
 
 #[derive(Debug)]
@@ -43,6 +43,8 @@ pub(super) struct Template {
     pub(super) parameters: SchemaRef,
     /// Whether new rows are checked or completed, which plans and runs queries.
     pub(super) has_constraints: bool,
+    /// What the new rows must pass, if policies may refuse one.
+    pub(super) check: Option<RowCheck>,
     needs: Vec<Need>,
 }
 
@@ -99,9 +101,10 @@ async fn plan(
     given: Parameters,
     needs: Vec<Need>,
 ) -> Option<Template> {
-    if WriteRules::of(attempt.session(), &table.name).ok()?.is_some_and(|rules| rules.checks_rows()) {
-        return None;
-    }
+    let check = match WriteRules::of(attempt.session(), &table.name).ok()?.filter(WriteRules::checks_rows) {
+        Some(rules) => Some(Box::pin(RowCheck::of(attempt.session(), &rules, PolicyCommand::Update, table)).await?),
+        None => None,
+    };
     let Planned::Changes(form, query) = change.plan(table).ok()? else { return None };
     let statement = of_query(query).ok()?;
     let query = attempt.logical(statement, None).await.ok()?;
@@ -122,7 +125,7 @@ async fn plan(
         && (table.generates()
             || crate::write::labels::has_enums(&table.schema.0)
             || !table.constraints().ok()?.named.is_empty());
-    Some(Template { table: table.name.clone(), form, plan, parameters, has_constraints, needs })
+    Some(Template { table: table.name.clone(), form, plan, parameters, has_constraints, check, needs })
 }
 
 /// Gives a literal that is added to a decimal column, or taken from it, the digits of that column.

@@ -12,7 +12,7 @@ use ancho_common::{
     release::ClusterVersion,
     sql_text::{Shape, Text},
 };
-use ancho_control::state::{ClusterState, Table};
+use ancho_control::state::{ClusterState, Table, policies::PolicyCommand};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
@@ -40,7 +40,7 @@ use crate::{
         },
         statement::Statement,
     },
-    write::{draws::Draws, policies::InsertCheck},
+    write::{draws::Draws, policies::RowCheck},
 };
 
 /// Larger parameters are not converted on a network thread.
@@ -53,7 +53,7 @@ struct Template {
     needs: Vec<Need>,
     has_constraints: bool,
     /// The policies that restrict the user.
-    check: Option<InsertCheck>,
+    check: Option<RowCheck>,
 }
 
 impl Template {
@@ -180,7 +180,7 @@ async fn planned(
     let replaces = !engine.dialect().is_postgresql() && replaces_unique_values(&write.table)?;
     let rules = WriteRules::of(attempt.session(), &write.table.name)?;
     let check = match &rules {
-        Some(rules) => Box::pin(InsertCheck::of(attempt.session(), rules, &write.table)).await,
+        Some(rules) => Box::pin(RowCheck::of(attempt.session(), rules, PolicyCommand::Insert, &write.table)).await,
         None => None,
     };
     let is_unchecked = rules.is_some() && check.is_none();

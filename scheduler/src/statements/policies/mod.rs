@@ -61,6 +61,7 @@ impl PolicyStatement {
         match &self.form {
             Form::Create { .. } => "CREATE POLICY",
             Form::Ready(PolicyAction::Drop { .. }) => "DROP POLICY",
+            Form::Ready(PolicyAction::Comment { .. }) => "COMMENT ON",
             Form::Ready(PolicyAction::Switch { .. }) => "ALTER TABLE … ROW LEVEL SECURITY",
             Form::Alter { .. } | Form::Ready(_) => "ALTER POLICY",
         }
@@ -92,7 +93,7 @@ impl PolicyStatement {
                 Form::Create { name, is_permissive, command, clauses } => {
                     let (roles, using, check) = self.resolved(engine, &state, clauses, &mut settings).await?;
                     let roles = roles.unwrap_or_else(|| [EVERYONE.to_owned()].into());
-                    let policy = Policy { is_permissive: *is_permissive, command: *command, roles, using, check };
+                    let policy = Policy { is_permissive: *is_permissive, command: *command, roles, using, check, comment: None };
                     PolicyAction::Create { name: name.clone(), policy }
                 }
                 Form::Alter { name, clauses } => {

@@ -92,9 +92,10 @@ impl UndoStatement {
             Self::Restore { table, to: Some(to), .. } => {
                 Ok(vec![on(Privilege::Select, table)?, Need::Create(object_name(to)?)])
             }
-            Self::Restore { source: Source::Snapshot(_), .. } | Self::PurgeDropped { .. } => {
-                Ok(vec![Need::Role(Role::Write, self.name())])
+            Self::Restore { table, source: Source::Snapshot(_), .. } => {
+                Ok(vec![Need::Role(Role::Write, self.name()), Need::Redefine(object_name(table)?)])
             }
+            Self::PurgeDropped { .. } => Ok(vec![Need::Role(Role::Write, self.name())]),
             Self::Restore { table, .. } => {
                 [Privilege::Select, Privilege::Insert, Privilege::Delete].into_iter().map(|p| on(p, table)).collect()
             }
@@ -184,7 +185,9 @@ fn dropped(
         )));
     }
     found.retain(|dropped| dropped.is_managed_by(&access));
-    access.unless(!found.is_empty(), || format!("the role write, or to have had DROP on table {name}"))?;
+    access.unless(!found.is_empty(), || {
+        format!("the role write, or to have had DROP on table {name}; if it had row-level security, to have owned it")
+    })?;
     Ok(found.into_iter().rev().map(|dropped| Arc::clone(&dropped.table)).collect())
 }
 

@@ -232,9 +232,14 @@ fn description(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
     let of_relation = oid_in("pg_class").and_then(|oid| catalog.relations.get(&oid)?.comment.as_deref());
     let of_constraint = || catalog.constraint_comment(oid_in("pg_constraint")?);
     let of_type = || catalog.enum_of(oid_in("pg_type")?).filter(|(_, is_array)| !is_array)?.0.comment.as_deref();
+    let of_policy = || {
+        let oid = oid_in("pg_policy")?;
+        catalog.policy_comments().find(|(own, _)| *own == oid).map(|(_, text)| text)
+    };
     Ok(of_relation
         .or_else(of_constraint)
         .or_else(of_type)
+        .or_else(of_policy)
         .or_else(|| catalog.schema_comment(oid_in("pg_namespace")?))
         .into())
 }

@@ -1,10 +1,10 @@
 //! Grants in PostgreSQL's terms: access lists, and the views of privileges in `information_schema`.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_control::state::{EVERYONE, Privilege, Securable};
+use ancho_control::state::{EVERYONE, Privilege, Securable, default_grants::NewObjects};
 
 use super::{
-    model::{Catalog, Column, Kind, Relation, quote_ident},
+    model::{Catalog, Column, Kind, Relation, hashed_oid, quote_ident},
     provider::{Rows, row},
 };
 use crate::catalog::{CATALOG, DEFAULT_SCHEMA};
@@ -41,6 +41,11 @@ pub(super) struct Granted<'a> {
 
 fn letters(held: &BTreeSet<Privilege>, known: &[(Privilege, char)]) -> String {
     known.iter().filter(|(privilege, _)| held.contains(privilege)).map(|(_, letter)| *letter).collect()
+}
+
+fn letters_of_table(held: &BTreeSet<Privilege>) -> String {
+    let has_all = Privilege::OF_TABLES.iter().all(|privilege| held.contains(privilege));
+    if has_all { ALL_OF_TABLES.to_owned() } else { letters(held, &OF_TABLES) }
 }
 
 impl<'a> Granted<'a> {
@@ -85,10 +90,7 @@ impl<'a> Granted<'a> {
             Kind::Index { .. } => Vec::new(),
             _ if relation.is_built_in() => Vec::new(),
             Kind::Sequence { .. } => self.items(&object, relation.owner, "rwU", &|held| letters(held, &OF_SEQUENCES)),
-            _ => self.items(&object, relation.owner, ALL_OF_TABLES, &|held| {
-                let has_all = Privilege::OF_TABLES.iter().all(|privilege| held.contains(privilege));
-                if has_all { ALL_OF_TABLES.to_owned() } else { letters(held, &OF_TABLES) }
-            }),
+            _ => self.items(&object, relation.owner, ALL_OF_TABLES, &letters_of_table),
         }
     }
 
@@ -146,6 +148,29 @@ impl<'a> Granted<'a> {
             }
         }
         all
+    }
+}
+
+/// The rows of `pg_default_acl`, for the roles and schemas that the user sees.
+pub(super) fn defaults(catalog: &Catalog, rows: &mut Rows) {
+    let (granted, mut all) = (Granted::of(catalog), BTreeMap::<&NewObjects, Held<'_>>::new());
+    for grant in catalog.state.default_grants() {
+        if grant.grantee == EVERYONE || catalog.roles.contains_key(&grant.grantee) {
+            all.entry(&grant.on).or_default().entry(grant.grantee.as_str()).or_default().insert(grant.privilege);
+        }
+    }
+    for (on, held) in all {
+        let schema = on.schema.as_ref().map_or(Some(0), |schema| catalog.schemas.get(schema).copied());
+        let (Some(role), Some(schema)) = (catalog.roles.get(&on.creator).copied(), schema) else { continue };
+        let (kind, of_owner) = if on.are_sequences { ('S', "rwU") } else { ('r', ALL_OF_TABLES) };
+        // The list for all schemas replaces the built-in one, and that of a schema adds to it.
+        let own = on.schema.is_none().then_some(on.creator.as_str());
+        let mut items: Items<'_> = own.map(|creator| (creator, of_owner.to_owned())).into_iter().collect();
+        for (grantee, held) in held.into_iter().filter(|(grantee, _)| Some(*grantee) != own) {
+            items.push((grantee, if on.are_sequences { letters(&held, &OF_SEQUENCES) } else { letters_of_table(&held) }));
+        }
+        row!(rows, oid: hashed_oid("default privileges", schema, &format!("{kind} {}", on.creator)), defaclrole: role,
+            defaclnamespace: schema, defaclobjtype: kind, defaclacl: granted.list(&items, role));
     }
 }
 

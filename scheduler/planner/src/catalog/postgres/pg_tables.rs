@@ -48,6 +48,7 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
         "pg_database" => row!(rows, oid: DATABASE_OID, datname: CATALOG, datdba: catalog.default_owner, encoding: UTF8,
             datlocprovider: 'c', datallowconn: true, datconnlimit: -1_i32, dattablespace: TABLESPACE, datcollate: "C",
             datctype: "C.UTF-8"),
+        "pg_default_acl" => super::granted::defaults(catalog, rows),
         "pg_depend" => {
             dependencies::fill(catalog, rows);
             super::sequences::fill(table, catalog, rows);
@@ -60,6 +61,7 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
         "pg_rewrite" => dependencies::rules(catalog, rows),
         "pg_description" => {
             descriptions(catalog, rows);
+            super::policies::descriptions(catalog, rows);
             super::enums::fill(table, catalog, rows);
         }
         "pg_language" => row!(rows, oid: routines::SQL, lanname: "sql", lanowner: DATABASE_OWNER, lanpltrusted: true),

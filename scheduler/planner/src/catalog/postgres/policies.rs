@@ -10,10 +10,26 @@ use super::{
 };
 use crate::catalog::policies::text;
 
+const PG_POLICY: u32 = 3256;
+
 impl Catalog {
+    /// Each with the OID of its policy.
+    pub fn policy_comments(&self) -> impl Iterator<Item = (u32, &str)> {
+        self.state.policies().filter_map(|(table, name, policy)| {
+            Some((hashed_oid("policy", *self.by_name.get(table)?, name), policy.comment.as_deref()?))
+        })
+    }
+
     /// Whether row security is enabled for a table, and whether it is forced.
     pub fn row_security(&self, table: &TableName) -> (bool, bool) {
         self.state.row_security(table).map_or((false, false), |security| (security.is_enabled, security.is_forced))
+    }
+}
+
+/// Their rows of `pg_description`.
+pub(super) fn descriptions(catalog: &Catalog, rows: &mut Rows) {
+    for (oid, text) in catalog.policy_comments() {
+        row!(rows, objoid: oid, classoid: PG_POLICY, description: text);
     }
 }
 

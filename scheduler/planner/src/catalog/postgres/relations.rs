@@ -40,6 +40,11 @@ impl Catalog {
             && layouts::find(&name.schema, &name.table).is_none()
     }
 
+    /// Constraints and indexes name their columns, so they are listed only with all of them.
+    fn sees_columns<'a>(&self, table: &TableName, columns: impl IntoIterator<Item = &'a String>) -> bool {
+        columns.into_iter().all(|column| self.access.sees_column(table, column))
+    }
+
     pub fn add(&mut self, relation: Relation) {
         // An index may have the name of a table.
         if matches!(relation.kind, Kind::Table { .. } | Kind::View(_)) || !self.by_name.contains_key(&relation.name) {
@@ -84,7 +89,7 @@ impl Catalog {
                 }
             }
         }
-        if !table.primary_key.is_empty() {
+        if !table.primary_key.is_empty() && self.sees_columns(&table.name, &table.primary_key) {
             let (name, columns) = (table.key_name(), table.primary_key.clone());
             let index = self.add_index(&new, &name, IndexForm::plain(&columns), Some(Rule::PrimaryKey));
             self.add_constraint(Constraint {
@@ -101,10 +106,18 @@ impl Catalog {
         self.details.insert(oid, declared.details()?);
         let forms = declared.index_forms()?;
         for (name, form) in &forms {
+            let expressions = form.keys.iter().map(|key| &key.value).chain(&form.predicate);
+            let named = expressions.flat_map(|own| own.0.iter().skip(1).step_by(2)).chain(&form.included);
+            if !self.sees_columns(&table.name, named) {
+                continue;
+            }
             let is_unique = declared.unique().any(|(unique, _)| unique == name);
             self.add_index(&new, name, form.clone(), is_unique.then_some(Rule::Unique));
         }
         for (name, stored) in declared.named {
+            if !self.sees_columns(&table.name, &stored.columns) {
+                continue;
+            }
             if stored.rejects_null()
                 && stored.columns.iter().any(|column| table.not_null_check(column).as_ref() == Some(&name))
             {
@@ -150,11 +163,16 @@ impl Catalog {
         self.constraints.insert(oid, constraint);
     }
 
-    /// Leaves out those that would name a table which the user does not see.
+    /// Leaves out those that would name a table or column which the user does not see.
     fn add_foreign_keys(&mut self, state: &ClusterState, table: &Table) {
         for (name, key, _) in state.foreign_keys(table.id) {
             let (name, key) = (name.clone(), key.clone());
             let Some(parent) = self.relations.get(&table_oid(key.table.0)).map(|parent| parent.oid) else { continue };
+            if !self.sees_columns(&table.name, &key.columns)
+                || !self.sees_columns(&self.relations[&parent].name, &key.referenced)
+            {
+                continue;
+            }
             let is_referenced = |other: &&Constraint| {
                 other.table == parent
                     && other.columns == key.referenced

@@ -23,7 +23,8 @@ impl Catalog {
     /// Comes after the tables.
     pub fn add_sequences(&mut self) {
         for found in self.state.sequences() {
-            let table = found.column.as_ref().and_then(|its| self.by_name.get(&its.table_name).copied());
+            let column = found.column.as_ref().filter(|its| self.access.sees_column(&its.table_name, &its.column));
+            let table = column.and_then(|its| self.by_name.get(&its.table_name).copied());
             let is_seen = table.is_some() || ClusterState::check_sequence_use(&self.access, &found, &ANY).is_ok();
             if is_seen && self.schemas.contains_key(&found.name.schema) {
                 self.add_sequence(found, table);

@@ -89,6 +89,20 @@ impl Error {
         Some(self.message.strip_prefix(start)?.split_once(end)?.0)
     }
 
+    /// The same error without the columns that it suggests for an unknown one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_suggested_columns(mut self) -> Self {
+        const UNKNOWN: &str = " does not exist here";
+        let Some(start) = self.message.find(&format!("{UNKNOWN}; ")) else { return self };
+        let position = match token(&self.message) {
+            Some(Culprit::Token(line, column, _)) => Some((line, column)),
+            _ => None,
+        };
+        self.message.truncate(start + UNKNOWN.len());
+        self.at_position(position)
+    }
+
     /// The name that a definition cannot give, since it is taken.
     #[doc(hidden)]
     #[must_use]
