@@ -153,9 +153,8 @@ impl Statement {
         match text.verb() {
             Verb::CreatePolicy | Verb::AlterPolicy | Verb::DropPolicy => super::policies::parse::statement(text, names),
             Verb::Alter if super::policies::parse::is_switch(text) => super::policies::parse::statement(text, names),
-            Verb::Alter if super::grants::alters_defaults(text) => Err(Error::unsupported(
-                "ALTER DEFAULT PRIVILEGES is not supported; a grant ON SCHEMA also covers its future tables",
-            )),
+            Verb::Alter if super::grants::alters_defaults(text) => GrantStatement::of(text, names).map(Self::Grant),
+            Verb::Comment if super::policies::parse::is_comment(text) => super::policies::parse::statement(text, names),
             Verb::Vacuum => super::vacuum::parse(text, names),
             Verb::CreateClass => whole(text, classes::create).map(Self::Workload),
             Verb::AlterClass => whole(text, classes::alter).map(Self::Workload),

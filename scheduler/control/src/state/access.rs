@@ -237,8 +237,14 @@ impl Access {
     /// Whether the user has a privilege on all of a schema.
     #[must_use]
     pub fn holds_on_schema(&self, privilege: Privilege, schema: &str) -> bool {
-        self.has_role(role_with(privilege))
-            || self.is_granted(&(Securable::Schema(schema.to_owned()), privilege))
+        self.has_role(role_with(privilege)) || self.is_granted_on_schema(privilege, schema)
+    }
+
+    /// The same, other than by a built-in role.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_granted_on_schema(&self, privilege: Privilege, schema: &str) -> bool {
+        self.is_granted(&(Securable::Schema(schema.to_owned()), privilege))
             || (Privilege::OF_SCHEMAS.contains(&privilege) && self.is_recorded_owner(&Owned::Schema(schema.to_owned())))
     }
 

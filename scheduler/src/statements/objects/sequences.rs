@@ -2,7 +2,7 @@
 use ancho_common::error::{Error, Refinement, Result};
 use ancho_control::state::{
     AddedCommand, ClusterState, DropBehavior, FoundSequence, GenerationChange, Identity, IdentityKind, NamedSequence,
-    Owned, OwningColumn, SequenceChange, Table, TableName, lookup::existing,
+    Owned, OwningColumn, SequenceChange, Table, TableName, lookup::existing, roles::AccessChange,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_ids::not_a_sequence;
@@ -142,11 +142,16 @@ impl Run<'_> {
     }
 
     async fn create(&self, state: &ClusterState, sequence: NamedSequence, column: Option<OwningColumn>) -> Result<()> {
+        let owner = self.engine.owner_of(self.name)?;
+        let grants = owner.iter().flat_map(|owner| state.grants_for_new(owner, self.name, true));
+        let grants = Vec::from_iter(grants.map(AccessChange::Grants));
         if let Some(its) = column {
             state.check_sequence_name(sequence.id, self.name)?;
-            return self.give_to(&its, sequence).await;
+            self.give_to(&its, sequence).await?;
+        } else {
+            self.set_free(sequence, owner).await?;
         }
-        self.set_free(sequence, self.engine.owner_of(self.name)?).await
+        if grants.is_empty() { Ok(()) } else { self.apply(AddedCommand::Access(grants)).await }
     }
 
     async fn set_free(&self, sequence: NamedSequence, owner: Option<String>) -> Result<()> {

@@ -9,7 +9,7 @@ use ancho_sql::parse::statement::{after_keywords, end, expect, identifier, table
 use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser, tokenizer::Token};
 
 use super::{Clauses, Form, PolicyStatement, condition::offset};
-use crate::statements::{roles::parse::role_spec, statement::Statement};
+use crate::statements::{roles::parse::role_spec, statement::Statement, users::parse::string};
 
 type Read<T> = std::result::Result<T, String>;
 
@@ -20,12 +20,21 @@ pub(crate) fn is_switch(text: &Text) -> bool {
     words.get(1).is_some_and(|kind| kind.is("table")) && words.split(|word| word.is(",")).all(ends_so)
 }
 
+/// Whether a statement that begins with `COMMENT` is about a policy.
+pub(crate) fn is_comment(text: &Text) -> bool {
+    significant(text).nth(2).is_some_and(|kind| kind.is("policy"))
+}
+
 pub(crate) fn statement(text: &Text, names: &Names<'_>) -> Result<Statement> {
     let verb = text.verb();
     let (mut name, if_exists, form) = after_keywords(text, |parser| {
         let read = if verb == Verb::Alter { switch(parser) } else { policy(parser, verb, text) };
         read.and_then(|found| end(parser).map(|()| found)).map_err(|why| {
-            let syntax = if verb == Verb::Alter { SWITCH } else { verb.syntax() };
+            let syntax = match verb {
+                Verb::Alter => SWITCH,
+                Verb::Comment => "COMMENT ON POLICY name ON table IS 'text' | NULL",
+                _ => verb.syntax(),
+            };
             Error::invalid(format!("write {syntax}: {why}")).with(Condition::Syntax)
         })
     })?;
@@ -58,6 +67,9 @@ fn switch(parser: &mut Parser<'_>) -> Read<(ObjectName, bool, Form)> {
 }
 
 fn policy(parser: &mut Parser<'_>, verb: Verb, sql: &str) -> Read<(ObjectName, bool, Form)> {
+    if verb == Verb::Comment {
+        expect(parser, "ON POLICY")?;
+    }
     let if_exists = verb == Verb::DropPolicy && takes(parser, "IF EXISTS");
     let name = identifier(parser)?;
     expect(parser, "ON")?;
@@ -67,6 +79,11 @@ fn policy(parser: &mut Parser<'_>, verb: Verb, sql: &str) -> Read<(ObjectName, b
             // Nothing depends on a policy.
             let _ = takes(parser, "CASCADE") || takes(parser, "RESTRICT");
             Form::Ready(PolicyAction::Drop { name })
+        }
+        Verb::Comment => {
+            expect(parser, "IS")?;
+            let text = if takes(parser, "NULL") { None } else { Some(string(parser).map_err(|what| format!("{what} is missing"))?) };
+            Form::Ready(PolicyAction::Comment { name, text: text.filter(|text| !text.is_empty()) })
         }
         Verb::AlterPolicy if takes(parser, "RENAME TO") => {
             Form::Ready(PolicyAction::Rename { name, to: identifier(parser)? })

@@ -115,7 +115,8 @@ impl OwnerStatement {
     /// The rest depends on who asks, and is checked by [`changes`](Self::changes).
     pub(super) fn needs(&self) -> Vec<Need> {
         match self {
-            Self::CreateSchema { .. } => vec![Need::Role(Role::Write, "CREATE SCHEMA")],
+            // Its owner would keep the right to create tables after losing the role write.
+            Self::CreateSchema { .. } => vec![Need::Role(Role::Admin, self.name())],
             Self::Set { object: Object::Table(name) | Object::View(name) | Object::MaterializedView(name), .. } => {
                 vec![Need::Definition(name.clone())]
             }
@@ -128,7 +129,8 @@ impl OwnerStatement {
         engine: &StatementContext,
         state: &Arc<ClusterState>,
     ) -> Result<Vec<AccessChange>> {
-        let (access, request, mut changes) = (engine.access(state)?, &engine.request, Vec::new());
+        let (access, request) = (engine.access(state)?, &engine.request);
+        let mut changes = Vec::from_iter(state.changed_claims(&access));
         match self {
             Self::Set { object, if_exists, owner } => {
                 if let Object::Table(name) | Object::Sequence(name) = object
@@ -159,7 +161,6 @@ impl OwnerStatement {
                 let name = name.clone().unwrap_or_else(|| owner.resolve(request));
                 if !(*if_not_exists && state.has_schema(&name)) {
                     let owner = new_owner(engine, state, owner, &mut changes)?;
-                    require_member(state, &access, &owner)?;
                     changes.push(AccessChange::CreateSchema { name, owner });
                 }
             }
@@ -221,10 +222,6 @@ fn new_owner(
     Ok(name)
 }
 
-fn require_member(state: &ClusterState, access: &Access, role: &str) -> Result<()> {
-    access.unless(state.is_member(access, role), || format!("to be a member of role {role}"))
-}
-
 fn require_privileges_of(state: &ClusterState, access: &Access, role: &str) -> Result<()> {
     if !state.has_role(role) {
         return Err(no_role(role));
@@ -240,15 +237,15 @@ fn check_transfer(state: &ClusterState, access: &Access, object: &Owned, owner: 
     if access.has_role(Role::Admin) {
         return Ok(());
     }
-    require_member(state, access, owner)?;
-    match object.schema() {
-        Some(schema) => {
-            state.access_of(owner).unless(state.access_of(owner).holds_on_schema(Privilege::Create, schema), || {
-                format!("CREATE on schema {schema} to own {object}")
-            })
-        }
-        None => access.require_role(Role::Write, "handing over a schema"),
-    }
+    access.unless(state.is_member(access, owner), || format!("to be a member of role {owner}"))?;
+    let Some(schema) = object.schema() else { return access.require_role(Role::Write, "handing over a schema") };
+    let receiver = state.access_of(owner);
+    // What a user owns only by the role write must not come to outlast that role.
+    let may_create = match object {
+        Owned::Table(name) if !access.is_assigned_owner(name) => receiver.is_granted_on_schema(Privilege::Create, schema),
+        _ => receiver.holds_on_schema(Privilege::Create, schema),
+    };
+    receiver.unless(may_create, || format!("a grant of CREATE on schema {schema} to own {object}"))
 }
 
 impl Object {

@@ -1,6 +1,7 @@
 //! Grants in PostgreSQL's terms: access lists, and the views of privileges in `information_schema`.
 use std::collections::{BTreeMap, BTreeSet};
 
+use ancho_common::identity::ADMIN;
 use ancho_control::state::{EVERYONE, Privilege, Securable, default_grants::NewObjects};
 
 use super::{
@@ -161,10 +162,11 @@ pub(super) fn defaults(catalog: &Catalog, rows: &mut Rows) {
     }
     for (on, held) in all {
         let schema = on.schema.as_ref().map_or(Some(0), |schema| catalog.schemas.get(schema).copied());
-        let (Some(role), Some(schema)) = (catalog.roles.get(&on.creator).copied(), schema) else { continue };
+        let role = catalog.roles.get(&on.creator).copied().or((on.creator == ADMIN).then_some(catalog.default_owner));
+        let (Some(role), Some(schema)) = (role, schema) else { continue };
         let (kind, of_owner) = if on.are_sequences { ('S', "rwU") } else { ('r', ALL_OF_TABLES) };
         // The list for all schemas replaces the built-in one, and that of a schema adds to it.
-        let own = on.schema.is_none().then_some(on.creator.as_str());
+        let own = on.schema.is_none().then(|| granted.name_of(role));
         let mut items: Items<'_> = own.map(|creator| (creator, of_owner.to_owned())).into_iter().collect();
         for (grantee, held) in held.into_iter().filter(|(grantee, _)| Some(*grantee) != own) {
             items.push((grantee, if on.are_sequences { letters(&held, &OF_SEQUENCES) } else { letters_of_table(&held) }));

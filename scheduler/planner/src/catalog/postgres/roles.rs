@@ -31,6 +31,7 @@ impl Catalog {
             names.extend(state.column_grants().map(|(_, grant)| grant.grantee.as_str()));
             names.extend(state.policies().flat_map(|(.., policy)| policy.roles.iter().map(String::as_str)));
             names.extend(state.memberships().map(|(member, ..)| member));
+            names.extend(state.default_grants().iter().flat_map(|own| [own.on.creator.as_str(), own.grantee.as_str()]));
             names.extend(state.all_owners().into_values());
             names.insert(ADMIN);
         }
