@@ -178,7 +178,9 @@ impl Need {
                 state.check_redefinition(access, &|object| matches!(object, Owned::Function(own) if own == signature))
             }
             Self::DropSchema(name) if !access.owns_object(&Owned::Schema(name.clone())) => state
-                .check_redefinition(access, &|object| object.schema() == Some(name.as_str()) && state.has_owned(object)),
+                .check_redefinition(access, &|object| {
+                    object.schema() == Some(name.as_str()) && state.has_owned(object)
+                }),
             _ => Ok(()),
         }
     }

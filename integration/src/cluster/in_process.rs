@@ -240,6 +240,12 @@ impl Cluster {
         self.dir.path()
     }
 
+    #[doc(hidden)]
+    #[must_use]
+    pub fn schedulers(&self) -> &[SchedulerHandle] {
+        &self.schedulers
+    }
+
     /// The executors.
     #[must_use]
     pub fn executors(&self) -> &[ExecutorHandle] {

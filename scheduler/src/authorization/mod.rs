@@ -199,7 +199,8 @@ impl StatementContext {
 
     /// Suggests no column to a user from whom some are hidden.
     pub(crate) fn hide_columns(&self, error: Error) -> Error {
-        let hides = self.is_authenticated() && self.access(&self.local_state()).is_ok_and(|own| own.has_hidden_columns());
+        let hides =
+            self.is_authenticated() && self.access(&self.local_state()).is_ok_and(|own| own.has_hidden_columns());
         if hides { error.without_suggested_columns() } else { error }
     }
 

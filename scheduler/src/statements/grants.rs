@@ -12,7 +12,10 @@ use ancho_control::{
     raft::submit::propose,
     state::{
         ClusterState, Command, EVERYONE, GrantChange, Owned, Privilege, Securable, TableName, Update, UserChange,
-        column_grants::ColumnGrantChange, default_grants::{DefaultGrantChange, NewObjects}, definitions::Step, roles::AccessChange,
+        column_grants::ColumnGrantChange,
+        default_grants::{DefaultGrantChange, NewObjects},
+        definitions::Step,
+        roles::AccessChange,
     },
 };
 use ancho_frontend::{caller::Caller, request::RequestContext};
@@ -127,7 +130,12 @@ impl GrantStatement {
         Self::read_grantees(parser, what, revoke, false)
     }
 
-    fn read_grantees(parser: &mut Parser<'_>, mut what: Granted, revoke: bool, only_option: bool) -> Result<Self, ParserError> {
+    fn read_grantees(
+        parser: &mut Parser<'_>,
+        mut what: Granted,
+        revoke: bool,
+        only_option: bool,
+    ) -> Result<Self, ParserError> {
         parser.expect_keyword(if revoke { Keyword::FROM } else { Keyword::TO })?;
         let users = parser.parse_comma_separated(grantee)?;
         if only_option || (!revoke && takes(parser, "WITH ADMIN OPTION")) {
@@ -198,7 +206,10 @@ impl GrantStatement {
         });
         let Some(commands) = released.collect::<Option<Vec<Command>>>() else {
             let is_default = matches!(self.what, Granted::Defaults(_));
-            state.require(ClusterVersion::V4, if is_default { self.name() } else { "a grant of a role, or on a column" })?;
+            state.require(
+                ClusterVersion::V4,
+                if is_default { self.name() } else { "a grant of a role, or on a column" },
+            )?;
             return Box::pin(engine.change_access(&state, changes, caller)).await.map(|()| 0);
         };
         for command in commands {
@@ -398,7 +409,8 @@ impl Defaults {
         request: &RequestContext,
         state: &ClusterState,
     ) -> Result<Vec<AccessChange>> {
-        let possible: BTreeSet<Privilege> = if self.are_sequences { OF_SEQUENCES.into() } else { Privilege::OF_TABLES.into() };
+        let possible: BTreeSet<Privilege> =
+            if self.are_sequences { OF_SEQUENCES.into() } else { Privilege::OF_TABLES.into() };
         let privileges = self.named.clone().unwrap_or_else(|| possible.clone());
         if let Some(privilege) = privileges.difference(&possible).next() {
             let kind = if self.are_sequences { "sequences" } else { "tables" };

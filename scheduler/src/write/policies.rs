@@ -139,7 +139,12 @@ pub(crate) struct RowCheck(Evaluator);
 
 impl RowCheck {
     /// `None` unless they depend on nothing but the values that the statement gives.
-    pub(crate) async fn of(session: &SessionState, rules: &WriteRules, command: PolicyCommand, table: &Table) -> Option<Self> {
+    pub(crate) async fn of(
+        session: &SessionState,
+        rules: &WriteRules,
+        command: PolicyCommand,
+        table: &Table,
+    ) -> Option<Self> {
         let (schema, generation) = (input_schema(table).ok()?, table.generation().ok()?);
         // Times are read in the session's zone, and generated values come later.
         let mut differing = schema.fields().iter().filter(|field| {

@@ -1,7 +1,9 @@
 //! Clients of the PostgreSQL port, and their comparison with PostgreSQL itself.
+use std::collections::BTreeMap;
+
 use ancho_benchmarks::python::PythonEnv;
 use ancho_integration::{cluster::in_process::ClusterBuilder, postgres::Postgres, turns};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 use crate::python::python_in;
@@ -37,6 +39,27 @@ pub(crate) async fn sqlstate(client: &Client, sql: &str) -> String {
         Ok(_) => "00000".to_owned(),
         Err(error) => error.code().map_or_else(|| format!("{error:?}"), |state| state.code().to_owned()),
     }
+}
+
+/// Runs the lines of a script on Ancho and on PostgreSQL, after `name> ` as that user. Only Ancho runs what follows `--+`.
+/// `urls` gives both URLs for a user.
+pub(crate) async fn compare_lines(script: &str, urls: impl Fn(Option<&str>) -> [String; 2]) -> Result<()> {
+    let (mut connections, mut differences) = (BTreeMap::new(), Vec::new());
+    for line in script.lines() {
+        let named = line.split_once("> ").filter(|(user, _)| !user.contains(' '));
+        let (user, sql) = named.map_or((None, line), |(user, sql)| (Some(user), sql));
+        if !connections.contains_key(&user) {
+            let [ours, theirs] = urls(user);
+            connections.insert(user, (connect(&ours).await?, connect(&theirs).await?));
+        }
+        let (ours, theirs) = &connections[&user];
+        let (found, wanted) = (rows(ours, &sql.replace("--+", "")).await, rows(theirs, sql).await);
+        if found.as_ref().map_err(|error| error.code()) != wanted.as_ref().map_err(|error| error.code()) {
+            differences.push(format!("{line}\n  {found:?}\n  PostgreSQL: {wanted:?}"));
+        }
+    }
+    ensure!(differences.is_empty(), "{}", differences.join("\n"));
+    Ok(())
 }
 
 /// Runs a module of `python/postgres_clients/` against a new cluster and a new PostgreSQL, and compares.

@@ -15,22 +15,14 @@ use arrow_flight::sql::{
 use prost::Message;
 use tokio_postgres::Client;
 
-use super::harness::{connect, rows, sqlstate};
+use super::harness::{compare_lines, connect, rows, sqlstate};
 
 /// Runs the lines of a script on Ancho and on PostgreSQL.
 pub(super) async fn compare(script: &str) -> Result<()> {
     let _turn = turns::shared().await?;
     let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().start(), Postgres::start())?;
-    let (ours, theirs) = (connect(&cluster.postgres_url()).await?, postgres.connect().await?);
-    let mut differences = Vec::new();
-    for line in script.lines() {
-        let (found, wanted) = (rows(&ours, &line.replace("--+", "")).await, rows(&theirs, line).await);
-        if found.as_ref().map_err(|error| error.code()) != wanted.as_ref().map_err(|error| error.code()) {
-            differences.push(format!("{line}\n  {found:?}\n  PostgreSQL: {wanted:?}"));
-        }
-    }
-    ensure!(differences.is_empty(), "{}", differences.join("\n"));
-    drop(ours);
+    let urls = [cluster.postgres_url(), format!("postgresql://postgres@127.0.0.1:{}/postgres", postgres.port())];
+    compare_lines(script, |_| urls.clone()).await?;
     cluster.stop().await
 }
 

@@ -1,18 +1,91 @@
-//! Users, grants, views and constraints before an upgrade is finalized; these and workload classes after a restore.
+//! Users, grants, views and constraints before an upgrade is finalized; these, roles, policies and workload classes after a
+//! restore or a restart.
 mod full {
-    use std::{fs, process::Command, time::Duration};
+    use std::{fs, path::Path, process::Command, time::Duration};
 
     use ancho_common::error::ErrorKind;
+    use ancho_control::{
+        raft::submit::propose,
+        state::{Command as Change, TableName},
+    };
     use ancho_integration::{
-        client::{first_column, single_integer, sorted_rows},
-        cluster::processes::{ADMIN_PASSWORD, ProcessBuilder, Processes, binary},
+        client::{Client, first_column, single_integer, sorted_rows},
+        cluster::{
+            in_process::ClusterBuilder,
+            processes::{ADMIN_PASSWORD, ProcessBuilder, Processes, binary},
+        },
         run, turns, wait_until,
     };
     use anyhow::{Context, Result, ensure};
 
-    use crate::released::fixture::Fixture;
+    use futures::future::try_join_all;
+
+    use crate::{
+        released::fixture::Fixture,
+        security::roles::{all, column, denied},
+    };
 
     const WAIT: Duration = Duration::from_secs(90);
+
+    const PROTECTION: [&str; 12] = [
+        "CREATE TABLE papers AS SELECT * FROM (VALUES (1, 'a'), (2, 'b'), (3, 'c')) AS s (k, secret)",
+        "CREATE ROLE staff",
+        "CREATE ROLE clerk IN ROLE staff",
+        "CREATE ROLE keeper",
+        "GRANT SELECT (k) ON papers TO staff",
+        "ALTER TABLE papers OWNER TO keeper",
+        "ALTER TABLE papers ENABLE ROW LEVEL SECURITY",
+        "CREATE POLICY low ON papers TO staff USING (k < 3)",
+        "CREATE POLICY odd ON papers AS RESTRICTIVE TO clerk USING (k % 2 = 1)",
+        "CREATE SCHEMA kept AUTHORIZATION keeper",
+        "ALTER DEFAULT PRIVILEGES FOR ROLE keeper GRANT SELECT ON TABLES TO staff",
+        "COMMENT ON POLICY low ON papers IS 'the first two'",
+    ];
+
+    /// Checks that all of [`PROTECTION`] holds.
+    async fn check_protection(admin: &Client) -> Result<()> {
+        let comments = "SELECT obj_description(oid, 'pg_policy') FROM pg_catalog.pg_policy WHERE polname = 'low'";
+        ensure!(column(admin, comments).await? == ["the first two"]);
+        all(
+            admin,
+            &["SET ROLE keeper", "CREATE TABLE kept.fresh AS SELECT count(*) AS n FROM papers", "SET ROLE clerk"],
+        )
+        .await?;
+        ensure!(column(admin, "SELECT n FROM kept.fresh").await? == ["3"]);
+        ensure!(column(admin, "SELECT k FROM papers").await? == ["1"]);
+        denied(admin, "SELECT secret FROM papers").await?;
+        all(admin, &["RESET ROLE"]).await
+    }
+
+    /// Whether a snapshot has replaced the start of a scheduler's log. Its database is locked, so a copy is read.
+    fn is_purged(scheduler: &Path) -> Result<bool> {
+        let copy = tempfile::tempdir()?;
+        for file in ["raft.db", "raft.db-wal"] {
+            fs::copy(scheduler.join(file), copy.path().join(file))?;
+        }
+        let database = rusqlite::Connection::open(copy.path().join("raft.db"))?;
+        Ok(database.query_row("SELECT count(*) > 0 FROM meta WHERE key = 'purged'", [], |row| row.get(0))?)
+    }
+
+    #[test]
+    fn roles_owners_and_policies_survive_a_restart_from_a_raft_snapshot() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let mut cluster = ClusterBuilder::default().executors(1).start().await?;
+            all(&cluster.client()?, &PROTECTION).await?;
+            for round in 0.. {
+                if is_purged(&cluster.dir().join("scheduler-1")).unwrap_or(false) {
+                    break;
+                }
+                ensure!(round < 200, "the log is never purged");
+                let nothing = Change::DropTable { name: TableName::public("missing"), if_exists: true };
+                try_join_all((0..100).map(|_| propose(cluster.schedulers()[0].node(), nothing.clone()))).await?;
+            }
+            cluster.restart_schedulers(2).await?;
+            check_protection(&cluster.client()?).await?;
+            cluster.stop().await
+        });
+    }
 
     /// Whether a command succeeded, and all that it printed.
     async fn output(mut command: Command) -> Result<(bool, String)> {
@@ -82,6 +155,7 @@ mod full {
             ] {
                 admin.update(sql).await.context(sql)?;
             }
+            all(&admin, &PROTECTION).await?;
             let classes = sorted_rows(&admin.query("SHOW WORKLOAD CLASSES").await?)?;
             let key = first_column(&admin.query("CREATE API KEY etl FOR ann").await?)?.remove(0);
             let by_value = admin.update(&format!("DROP API KEY IF EXISTS '{key}'")).await;
@@ -116,6 +190,7 @@ mod full {
             let admin = cluster.client(0)?;
             let restored = sorted_rows(&admin.query("SHOW WORKLOAD CLASSES").await?)?;
             ensure!(restored.len() == 4 && restored == classes, "{restored:?} instead of {classes:?}");
+            check_protection(&admin).await?;
             admin.update("INSERT INTO t (k) VALUES (2)").await?;
             for (row, sqlstate) in [("(1, 1)", "23505"), ("(3, 0)", "23514")] {
                 let outcome = admin.update(&format!("INSERT INTO t VALUES {row}")).await;

@@ -1,9 +1,9 @@
 //! Row policies: PostgreSQL's answers, and nothing that tells of the hidden rows and columns.
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
-    client::{Client, first_column, sorted_rows},
+    client::{Client, sorted_rows},
     run, turns,
 };
 use anyhow::{Result, ensure};
@@ -11,7 +11,10 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use bytes::Bytes;
 use futures::{SinkExt, TryStreamExt};
 
-use super::{roles::compare, server::Server};
+use super::{
+    roles::{all, column, compare, start},
+    server::Server,
+};
 use crate::postgres::harness::{connect, rows};
 
 const PASSWORD: &str = "a%20long%20password";
@@ -29,21 +32,6 @@ fn writes_give_the_answers_of_postgresql() {
 #[test]
 fn definitions_give_the_answers_of_postgresql() {
     run(compare(include_str!("policies/definitions.sql")));
-}
-
-async fn start() -> Result<Server> {
-    Server::start(1, 1, Duration::from_secs(600)).await
-}
-
-async fn all(client: &Client, statements: &[&str]) -> Result<()> {
-    for sql in statements {
-        client.update(sql).await.map_err(|failure| anyhow::anyhow!("{sql}: {failure}"))?;
-    }
-    Ok(())
-}
-
-async fn column(client: &Client, sql: &str) -> Result<Vec<String>> {
-    first_column(&client.query(sql).await?)
 }
 
 async fn refused(client: &Client, sql: &str, kind: ErrorKind) -> Result<()> {
@@ -71,7 +59,7 @@ async fn apply_datasets(server: &Server, hidden: &str) -> Result<()> {
     Ok(())
 }
 
-/// One of two clusters, in which `ann` and `rita` may read the same.
+/// One of two clusters, in which the users may read the same. The first is `ann`.
 struct Side {
     server: Server,
     keys: Vec<(&'static str, String)>,
@@ -79,11 +67,14 @@ struct Side {
 
 impl Side {
     /// With `has_more`, the hidden rows are many, and make the probes' expressions fail.
-    async fn new(has_more: bool) -> Result<Self> {
+    async fn new(has_more: bool, users: &[(&'static str, &str)], probes: &str) -> Result<Self> {
         let server = start().await?;
         let admin = server.admin()?;
         let (count, secret) = if has_more { (500, "a") } else { (0, "b") };
-        let keys = vec![("ann", user(&admin, "ann", "none").await?), ("rita", user(&admin, "rita", "read").await?)];
+        let mut keys = Vec::new();
+        for (name, role) in users {
+            keys.push((*name, user(&admin, name, role).await?));
+        }
         apply_datasets(&server, if has_more { "bob,0\nbob,7\n" } else { "" }).await?;
         let setup = [
             "CREATE TABLE t (id INT PRIMARY KEY, tenant TEXT, n INT, note TEXT, secret TEXT) \
@@ -113,7 +104,7 @@ impl Side {
         all(&admin, &setup).await?;
         // Plans and results from before the policies held must not serve.
         let ann = server.client()?.with_token(&keys[0].1);
-        for sql in PROBES.lines().filter(|sql| sql.starts_with("SELECT")) {
+        for sql in probes.lines().filter(|sql| sql.starts_with("SELECT")) {
             for client in [&admin, &ann] {
                 drop(client.query(sql).await);
             }
@@ -124,14 +115,29 @@ impl Side {
         Ok(Self { server, keys })
     }
 
+    /// A table of which `ann` sees two columns. The others have this prefix, and with `has_more` there is a further one.
+    async fn add_people(&self, prefix: &str, has_more: bool) -> Result<()> {
+        let more = if has_more { format!(", {prefix}_more SERIAL") } else { String::new() };
+        let setup = [
+            &format!(
+                "CREATE TABLE people (id INT, name TEXT, {prefix}_key INT PRIMARY KEY DEFAULT 1, \
+                 {prefix}_pay INT DEFAULT 5 CHECK ({prefix}_pay > id), {prefix}_code INT NOT NULL{more}) \
+                 WITH (indexes = '{prefix}_code') PARTITION BY (bucket(2, {prefix}_key))"
+            ),
+            &format!("INSERT INTO people (id, name, {prefix}_code) VALUES (1, 'ann', 7)"),
+            "GRANT SELECT (id, name), INSERT (id, name), UPDATE (id, name), DELETE ON people TO ann",
+        ];
+        all(&self.server.admin()?, &setup).await
+    }
+
     /// What each user gets over each protocol.
-    async fn answers(&self) -> Result<Vec<String>> {
+    async fn answers(&self, probes: &str) -> Result<Vec<String>> {
         let (http, mut answers) = (reqwest::Client::builder().no_proxy().build()?, Vec::new());
         let url = self.server.http_url(0);
         for (name, key) in &self.keys {
             let flight = self.server.client()?.with_token(key);
             let port = connect(&self.server.postgres_url(name, PASSWORD)).await?;
-            for sql in PROBES.lines() {
+            for sql in probes.lines() {
                 // The second run finds warm caches.
                 for _ in 0..2 {
                     let answer = flight.query(sql).await.map(|answer| sorted_rows(&answer).ok());
@@ -150,33 +156,68 @@ impl Side {
 
 const PROBES: &str = include_str!("policies/probes.sql");
 
+/// The answers to the probes, which must be equal on both sides and include the `expected` ones.
+async fn answers_alike(few: &Side, many: &Side, probes: &str, expected: &[&str]) -> Result<()> {
+    let (wanted, found) = tokio::try_join!(few.answers(probes), many.answers(probes))?;
+    let differences = wanted.iter().zip(&found).filter(|(wanted, found)| wanted != found);
+    let differences = Vec::from_iter(differences.map(|(wanted, found)| format!("{wanted}\n{found}")));
+    ensure!(differences.is_empty(), "{}", differences.join("\n"));
+    // Equal answers prove nothing if all are errors.
+    for expected in expected {
+        ensure!(found.iter().any(|answer| answer == expected), "{expected}\n{}", found.join("\n"));
+    }
+    Ok(())
+}
+
 #[test]
 fn clusters_that_differ_in_hidden_rows_and_columns_answer_alike() {
     run(async {
         let _turn = turns::shared().await?;
-        let (few, many) = tokio::try_join!(Side::new(false), Side::new(true))?;
-        let (wanted, found) = tokio::try_join!(few.answers(), many.answers())?;
-        let differences = wanted.iter().zip(&found).filter(|(wanted, found)| wanted != found);
-        let differences = Vec::from_iter(differences.map(|(wanted, found)| format!("{wanted}\n{found}")));
-        ensure!(differences.is_empty(), "{}", differences.join("\n"));
-        // Equal answers prove nothing if all are errors.
-        for expected in [
+        let users = [("ann", "none")];
+        let (few, many) = tokio::try_join!(Side::new(false, &users, PROBES), Side::new(true, &users, PROBES))?;
+        let expected = [
             r#"ann, Flight SQL: SELECT count(*) AS c FROM t: Ok(Some([["2"]]))"#,
             r#"ann, PostgreSQL: SELECT id FROM t WHERE 100 / n > 4 ORDER BY id: Ok(["1", "2"])"#,
             r#"ann, PostgreSQL: SELECT id, note FROM t FOR VERSION AS OF 1 ORDER BY id: Ok(["1|1", "2|2"])"#,
-            r#"ann, PostgreSQL: SELECT * FROM live ORDER BY tenant: Ok(["ann|10"])"#,
-            r#"rita, HTTP: SELECT count(*) AS c FROM orders: 200 OK [{"c":1}]"#,
-        ] {
-            ensure!(found.iter().any(|answer| answer == expected), "{expected}\n{}", found.join("\n"));
-        }
+        ];
+        answers_alike(&few, &many, PROBES, &expected).await?;
         ensure!(column(&many.server.admin()?, "SELECT count(*) FROM t").await? == ["502"]);
-        let ann = many.server.client()?.with_token(&many.keys[0].1);
-        many.server.admin()?.update("ALTER POLICY own ON loaded USING (FALSE)").await?;
-        ensure!(column(&ann, "SELECT * FROM loaded ORDER BY tenant").await?.is_empty());
+
+        tokio::try_join!(few.add_people("left", false), many.add_people("right", true))?;
+        let expected = [r#"ann, PostgreSQL: SELECT id, name FROM people: Ok(["1|ann"])"#];
+        answers_alike(&few, &many, include_str!("policies/column_probes.sql"), &expected).await?;
         few.server.stop().await;
         many.server.stop().await;
         Ok(())
     });
+}
+
+mod full {
+    use ancho_integration::{run, turns};
+    use anyhow::ensure;
+
+    use super::{PROBES, Side, answers_alike, column};
+
+    #[test]
+    fn two_users_get_the_same_answers_to_many_more_statements() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let probes = format!("{PROBES}{}", include_str!("policies/more_probes.sql"));
+            let users = [("ann", "none"), ("rita", "read")];
+            let (few, many) = tokio::try_join!(Side::new(false, &users, &probes), Side::new(true, &users, &probes))?;
+            let expected = [
+                r#"ann, PostgreSQL: SELECT * FROM live ORDER BY tenant: Ok(["ann|10"])"#,
+                r#"rita, HTTP: SELECT count(*) AS c FROM orders: 200 OK [{"c":1}]"#,
+            ];
+            answers_alike(&few, &many, &probes, &expected).await?;
+            let ann = many.server.client()?.with_token(&many.keys[0].1);
+            many.server.admin()?.update("ALTER POLICY own ON loaded USING (FALSE)").await?;
+            ensure!(column(&ann, "SELECT * FROM loaded ORDER BY tenant").await?.is_empty());
+            few.server.stop().await;
+            many.server.stop().await;
+            Ok(())
+        });
+    }
 }
 
 #[test]
@@ -209,6 +250,17 @@ fn look_ups_keep_their_short_path_and_jwts_their_own_plans() {
         ensure!(column(&stranger, LOOK_UP).await? == ["10"]);
         let plans = column(&stranger, &format!("EXPLAIN {LOOK_UP}")).await?;
         ensure!(plans.iter().any(|kind| kind == "short_path"), "{plans:?}");
+
+        let checked = [
+            "GRANT UPDATE ON t TO PUBLIC",
+            "CREATE POLICY small ON t AS RESTRICTIVE FOR UPDATE USING (TRUE) WITH CHECK (n < 100)",
+        ];
+        all(&server.admin()?, &checked).await?;
+        stranger.update("UPDATE t SET n = n + 50 WHERE id = 2").await?;
+        for sql in ["n = n + 50", "n = NULL", "tenant = 'blue'"] {
+            refused(&stranger, &format!("UPDATE t SET {sql} WHERE id = 2"), ErrorKind::PermissionDenied).await?;
+        }
+        ensure!(column(&stranger, "SELECT n FROM t WHERE id = 2").await? == ["70"]);
         server.stop().await;
         Ok(())
     });
@@ -267,6 +319,56 @@ fn loads_are_checked_and_the_role_write_is_restricted() {
         ensure!(exported.concat().len() == "2\twes\n5\twes\n".len(), "{exported:?}");
         drop(port);
         ensure!(column(&admin, "SELECT tenant FROM t ORDER BY id").await? == ["bob", "wes", "wes"]);
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
+fn only_its_owner_redefines_what_a_policy_or_a_view_over_a_protected_table_depends_on() {
+    run(async {
+        const FUNCTION: &str = "FUNCTION is_open(k BIGINT) RETURNS BOOLEAN LANGUAGE SQL RETURN";
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let admin = server.admin()?;
+        let wes = server.client()?.with_token(&user(&admin, "wes", "write").await?);
+        let setup = [
+            "CREATE TABLE t AS SELECT * FROM (VALUES (1), (2)) AS s (k)",
+            "CREATE SCHEMA lists",
+            "CREATE TABLE lists.open AS SELECT 1 AS k, 2 AS other",
+            "CREATE TABLE members AS SELECT 0 AS k",
+            &format!("CREATE {FUNCTION} k = 1"),
+            "CREATE FUNCTION shows(k BIGINT) RETURNS BOOLEAN LANGUAGE SQL RETURN is_open(k)",
+            "CREATE VIEW keys AS SELECT k FROM lists.open",
+            "CREATE VIEW shown AS SELECT k FROM t WHERE shows(k) OR k IN (SELECT k FROM keys)",
+        ];
+        all(&admin, &setup).await?;
+        // As long as nothing is protected, the role is enough.
+        all(&wes, &[&format!("CREATE OR REPLACE {FUNCTION} k < 2"), "CREATE VIEW own AS SELECT 0 AS k"]).await?;
+        let policy = "CREATE POLICY listed ON t USING (k IN (SELECT k FROM members UNION ALL SELECT k FROM own))";
+        all(&admin, &["ALTER TABLE t ENABLE ROW LEVEL SECURITY", policy]).await?;
+        for sql in [
+            &format!("CREATE OR REPLACE {FUNCTION} TRUE"),
+            "DROP FUNCTION is_open CASCADE",
+            "CREATE OR REPLACE VIEW keys AS SELECT 2 AS k",
+            "ALTER VIEW keys RENAME TO former",
+            "DROP VIEW keys",
+            "CREATE OR REPLACE TABLE lists.open AS SELECT 2 AS k",
+            "ALTER TABLE lists.open RENAME COLUMN k TO former",
+            "ALTER TABLE members RENAME TO former",
+            "DROP TABLE lists.open",
+            "DROP SCHEMA lists CASCADE",
+        ] {
+            refused(&wes, sql, ErrorKind::PermissionDenied).await?;
+        }
+        all(&wes, &["CREATE OR REPLACE VIEW own AS SELECT -1 AS k", "ANALYZE members"]).await?;
+        ensure!(column(&wes, "SELECT k FROM shown").await? == ["1"]);
+
+        all(&admin, &["DROP TABLE lists.open"]).await?;
+        wes.update("CREATE TABLE lists.mine AS SELECT 2 AS k").await?;
+        for sql in ["CREATE VIEW lists.open AS SELECT 2 AS k", "ALTER TABLE lists.mine RENAME TO open"] {
+            refused(&wes, sql, ErrorKind::PermissionDenied).await?;
+        }
         server.stop().await;
         Ok(())
     });

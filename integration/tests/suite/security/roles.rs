@@ -1,5 +1,5 @@
 //! Roles as groups, owners and column grants.
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
@@ -14,12 +14,12 @@ use bytes::Bytes;
 use futures::SinkExt;
 
 use super::server::{ADMIN_PASSWORD, Server};
-use crate::postgres::harness::{connect, rows, sqlstate};
+use crate::postgres::harness::{compare_lines, connect, rows, sqlstate};
 
 /// That of all users in the scripts.
 const PASSWORD: &str = "a%20long%20password";
 
-async fn start() -> Result<Server> {
+pub(super) async fn start() -> Result<Server> {
     Server::start(1, 1, Duration::from_secs(600)).await
 }
 
@@ -28,22 +28,12 @@ pub(super) async fn compare(script: &str) -> Result<()> {
     let _turn = turns::shared().await?;
     let (server, postgres) = tokio::try_join!(start(), Postgres::start())?;
     postgres.execute("CREATE ROLE admin LOGIN SUPERUSER PASSWORD 'a long password'").await?;
-    let (mut connections, mut differences) = (BTreeMap::new(), Vec::new());
-    for line in script.lines() {
-        let (user, sql) = line.split_once("> ").filter(|(user, _)| !user.contains(' ')).unwrap_or(("admin", line));
-        if !connections.contains_key(user) {
-            let ours = server.postgres_url(user, if user == "admin" { ADMIN_PASSWORD } else { PASSWORD });
-            let theirs = format!("postgresql://{user}:{PASSWORD}@127.0.0.1:{}/postgres", postgres.port());
-            connections.insert(user, (connect(&ours).await?, connect(&theirs).await?));
-        }
-        let (ours, theirs) = &connections[user];
-        let (found, wanted) = (rows(ours, sql).await, rows(theirs, sql).await);
-        if found.as_ref().map_err(|error| error.code()) != wanted.as_ref().map_err(|error| error.code()) {
-            differences.push(format!("{line}\n  {found:?}\n  PostgreSQL: {wanted:?}"));
-        }
-    }
-    ensure!(differences.is_empty(), "{}", differences.join("\n"));
-    drop(connections);
+    let urls = |user: Option<&str>| {
+        let (user, password) = user.map_or(("admin", ADMIN_PASSWORD), |user| (user, PASSWORD));
+        let theirs = format!("postgresql://{user}:{PASSWORD}@127.0.0.1:{}/postgres", postgres.port());
+        [server.postgres_url(user, password), theirs]
+    };
+    compare_lines(script, urls).await?;
     server.stop().await;
     Ok(())
 }
@@ -63,18 +53,23 @@ fn column_grants_give_the_answers_of_postgresql() {
     run(compare(include_str!("roles/columns.sql")));
 }
 
-async fn all(client: &Client, statements: &[&str]) -> Result<()> {
+#[test]
+fn default_privileges_give_the_answers_of_postgresql() {
+    run(compare(include_str!("roles/defaults.sql")));
+}
+
+pub(super) async fn all(client: &Client, statements: &[&str]) -> Result<()> {
     for sql in statements {
-        client.update(sql).await?;
+        client.update(sql).await.map_err(|failure| anyhow::anyhow!("{sql}: {failure}"))?;
     }
     Ok(())
 }
 
-async fn column(client: &Client, sql: &str) -> Result<Vec<String>> {
+pub(super) async fn column(client: &Client, sql: &str) -> Result<Vec<String>> {
     first_column(&client.query(sql).await?)
 }
 
-async fn denied(client: &Client, sql: &str) -> Result<()> {
+pub(super) async fn denied(client: &Client, sql: &str) -> Result<()> {
     let outcome = client.query(sql).await.map(drop);
     ensure!(outcome.as_ref().is_err_and(|failure| failure.kind() == ErrorKind::PermissionDenied), "{sql}: {outcome:?}");
     Ok(())
@@ -126,6 +121,49 @@ fn a_jwt_has_the_roles_that_its_claim_names() {
 
         admin.update("GRANT staff TO \"jwt:eve\"").await?;
         ensure!(column(&stranger, LOOK_UP).await? == ["one"]);
+        server.stop().await;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_view_reads_with_the_claims_of_its_owner_and_nothing_protected_without_one() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let admin = server.admin()?;
+        let setup = [
+            "CREATE TABLE t AS SELECT * FROM (VALUES (1), (2)) AS s (k)",
+            "CREATE TABLE plain AS SELECT 3 AS k",
+            "CREATE ROLE guests",
+            "CREATE USER ann",
+            "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+            "CREATE POLICY everything ON t USING (TRUE)",
+            "CREATE POLICY few ON t AS RESTRICTIVE TO guests, ann USING (k = 1)",
+            "GRANT SELECT ON t, plain TO ann",
+            "GRANT CREATE ON SCHEMA public TO ann",
+        ];
+        all(&admin, &setup).await?;
+        let as_eve = |roles: &[&str]| -> Result<Client> {
+            Ok(server.client()?.with_token(&server.provider.sign_for("eve", roles)?))
+        };
+        let (guest, free) = (as_eve(&["write", "guests"])?, as_eve(&["write"])?);
+        guest.update("CREATE VIEW v AS SELECT k FROM t").await?;
+        admin.update("ALTER ROLE guests RENAME TO visitors").await?;
+        ensure!(column(&admin, "SELECT k FROM v").await? == ["1"]);
+        // Its owner reads with the claims of now, and others with those of the last definition.
+        free.update("CREATE OR REPLACE VIEW v AS SELECT k FROM t WHERE k > 0").await?;
+        ensure!(column(&admin, "SELECT k FROM v ORDER BY k").await? == ["1", "2"]);
+        ensure!(column(&as_eve(&["write", "visitors"])?, "SELECT k FROM v ORDER BY k").await? == ["1"]);
+
+        let ann = server.client()?.with_token(&column(&admin, "CREATE API KEY of_ann FOR ann").await?[0]);
+        all(&ann, &["CREATE VIEW of_t AS SELECT k FROM t", "CREATE VIEW of_plain AS SELECT k FROM plain"]).await?;
+        ensure!(column(&free, "SELECT k FROM of_t").await? == ["1"]);
+        admin.update("DROP USER ann").await?;
+        denied(&free, "SELECT k FROM of_t").await?;
+        ensure!(column(&free, "SELECT k FROM of_plain").await? == ["3"]);
+        admin.update("ALTER VIEW of_t OWNER TO admin").await?;
+        ensure!(column(&free, "SELECT k FROM of_t ORDER BY k").await? == ["1", "2"]);
         server.stop().await;
         Ok(())
     });
@@ -246,7 +284,8 @@ fn owners_cannot_borrow_the_privileges_of_others() {
         ensure!(column(&wes, "SELECT v FROM m").await? == ["hidden"]);
 
         // By giving a policy another function.
-        all(&wes, &["DROP SCHEMA rules CASCADE", "CREATE SCHEMA rules"]).await?;
+        denied(&wes, "DROP SCHEMA rules CASCADE").await?;
+        all(&admin, &["DROP SCHEMA rules CASCADE", "CREATE SCHEMA rules"]).await?;
         denied(&wes, "CREATE FUNCTION rules.shows(v TEXT) RETURNS BOOLEAN LANGUAGE SQL AS 'SELECT true'").await?;
         server.stop().await;
         Ok(())
@@ -313,6 +352,12 @@ fn undrop_brings_back_the_creator_and_the_column_grants_that_were_not_revoked() 
         };
         let left = ["ann SELECT (a)", "eve SELECT (a)", "eve UPDATE (a)"];
         ensure!(column(&admin, &listed("dropped table")).await? == left);
+        admin.update("CREATE USER will ROLE write").await?;
+        let will = server.client()?.with_token(&column(&admin, "CREATE API KEY of_will FOR will").await?[0]);
+        for sql in ["PURGE DROPPED TABLE p", "UNDROP TABLE p AS taken"] {
+            denied(&will, sql).await?;
+        }
+        ensure!(column(&will, "SELECT table_name FROM system.dropped_tables").await?.is_empty());
         wes.update("UNDROP TABLE p AS back").await?;
         ensure!(column(&admin, &listed("column")).await? == left);
         ensure!(column(&wes, "SELECT a FROM back").await? == ["1"]);
@@ -332,7 +377,15 @@ fn the_role_write_gives_no_lasting_rights() {
         all(&wes, &["CREATE TABLE t AS SELECT 1 AS k", "ALTER TABLE t OWNER TO wes", "REASSIGN OWNED BY wes TO wes"])
             .await?;
         ensure!(column(&admin, "SELECT tableowner FROM pg_catalog.pg_tables WHERE tablename = 't'").await? == ["wes"]);
-        denied(&wes, "GRANT SELECT ON t TO PUBLIC").await?;
+        for sql in [
+            "GRANT SELECT ON t TO PUBLIC",
+            "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO PUBLIC",
+            "ALTER TABLE t OWNER TO writers",
+            "REASSIGN OWNED BY wes TO writers",
+            "CREATE SCHEMA AUTHORIZATION wes",
+        ] {
+            denied(&wes, sql).await?;
+        }
         admin.update("REVOKE writers FROM wes").await?;
         denied(&wes, "SELECT * FROM t").await?;
         all(&admin, &["CREATE ROLE team ROLE wes", "GRANT CREATE ON SCHEMA public TO team"]).await?;

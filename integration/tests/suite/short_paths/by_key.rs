@@ -107,6 +107,23 @@ impl Paths<'_> {
     }
 }
 
+async fn under_a_policy(paths: &Paths<'_>) -> Result<()> {
+    paths.ordinary.update("CREATE ROLE clerk IN ROLE write").await?;
+    for schema in ["a", "b"] {
+        paths.ordinary.update(&format!("ALTER TABLE {schema}.t ENABLE ROW LEVEL SECURITY")).await?;
+        paths.ordinary.update(&format!("CREATE POLICY low ON {schema}.t USING (n < 3) WITH CHECK (n < 9)")).await?;
+    }
+    for client in [&paths.short, &paths.ordinary] {
+        client.update("SET ROLE clerk").await?;
+    }
+    paths.check("UPDATE @.t SET n = n + 1 WHERE k = 70", None, Ok(1), SHORT).await?;
+    paths.check("UPDATE @.t SET n = n + 9 WHERE k = 70", None, Err("42501"), ORDINARY).await?;
+    for client in [&paths.short, &paths.ordinary] {
+        client.update("RESET ROLE").await?;
+    }
+    Ok(())
+}
+
 #[test]
 fn changes_by_key_do_what_the_ordinary_path_does() {
     run(async {
@@ -127,6 +144,7 @@ fn changes_by_key_do_what_the_ordinary_path_does() {
         }
         paths.check("UPDATE @.t SET n = n - 3, price = 2.5, note = 'x' WHERE k = 60", None, Ok(1), SHORT).await?;
         sums_of_decimals(&paths).await?;
+        under_a_policy(&paths).await?;
         for table in ["t", "c", "u", "d"] {
             let (a, b) = (format!("SELECT * FROM a.{table}"), format!("SELECT * FROM b.{table}"));
             assert_eq!(lines(&paths.short, &a).await?, lines(&paths.short, &b).await?);

@@ -271,7 +271,8 @@ impl ClusterState {
 
     /// A number that falls whenever something that has grants is dropped.
     pub(super) fn count_securables(&self) -> usize {
-        let has_grants = !(self.grants.is_empty() && self.accounts.columns.is_empty() && self.default_grants().is_empty());
+        let has_grants =
+            !(self.grants.is_empty() && self.accounts.columns.is_empty() && self.default_grants().is_empty());
         if !has_grants && self.accounts.owners.is_empty() && self.policies.is_empty() {
             return 0;
         }

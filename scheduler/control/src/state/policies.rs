@@ -384,7 +384,17 @@ impl ClusterState {
             PolicyAction::Alter { name, roles, using, check } => {
                 let old = take(&name)?;
                 let (roles, using, check) = (roles.unwrap_or(old.roles), using.or(old.using), check.or(old.check));
-                Some((name, Policy { is_permissive: old.is_permissive, command: old.command, roles, using, check, comment: old.comment }))
+                Some((
+                    name,
+                    Policy {
+                        is_permissive: old.is_permissive,
+                        command: old.command,
+                        roles,
+                        using,
+                        check,
+                        comment: old.comment,
+                    },
+                ))
             }
             PolicyAction::Comment { name, text } => {
                 let old = take(&name)?;

@@ -5,7 +5,11 @@
 //! can be scanned only after the binder has applied them. A plan that has reached it by another way is refused.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{error::{Error, Result as CommonResult}, identity::Role, ids::TableId};
+use ancho_common::{
+    error::{Error, Result as CommonResult},
+    identity::Role,
+    ids::TableId,
+};
 use ancho_control::state::{
     Access, ClusterState, Privilege, TableName, is_internal_schema, is_temporary_schema, policies::RowSecurity,
 };
@@ -344,7 +348,9 @@ impl SchemaProvider for GuardedSchema {
             }
             let mut visible = state.visible_to(access);
             if OF_LAYOUTS.contains(&table) {
-                visible.tables.retain(|_, own| access.sees_all_columns(&own.name) && !state.hides_part(access, &own.name));
+                visible
+                    .tables
+                    .retain(|_, own| access.sees_all_columns(&own.name) && !state.hides_part(access, &own.name));
             }
             return system::table_for(table, &visible, &RunningLoads::default(), access);
         }

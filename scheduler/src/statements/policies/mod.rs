@@ -93,7 +93,8 @@ impl PolicyStatement {
                 Form::Create { name, is_permissive, command, clauses } => {
                     let (roles, using, check) = self.resolved(engine, &state, clauses, &mut settings).await?;
                     let roles = roles.unwrap_or_else(|| [EVERYONE.to_owned()].into());
-                    let policy = Policy { is_permissive: *is_permissive, command: *command, roles, using, check, comment: None };
+                    let policy =
+                        Policy { is_permissive: *is_permissive, command: *command, roles, using, check, comment: None };
                     PolicyAction::Create { name: name.clone(), policy }
                 }
                 Form::Alter { name, clauses } => {

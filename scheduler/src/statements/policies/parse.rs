@@ -82,7 +82,11 @@ fn policy(parser: &mut Parser<'_>, verb: Verb, sql: &str) -> Read<(ObjectName, b
         }
         Verb::Comment => {
             expect(parser, "IS")?;
-            let text = if takes(parser, "NULL") { None } else { Some(string(parser).map_err(|what| format!("{what} is missing"))?) };
+            let text = if takes(parser, "NULL") {
+                None
+            } else {
+                Some(string(parser).map_err(|what| format!("{what} is missing"))?)
+            };
             Form::Ready(PolicyAction::Comment { name, text: text.filter(|text| !text.is_empty()) })
         }
         Verb::AlterPolicy if takes(parser, "RENAME TO") => {

@@ -242,7 +242,9 @@ fn check_transfer(state: &ClusterState, access: &Access, object: &Owned, owner: 
     let receiver = state.access_of(owner);
     // What a user owns only by the role write must not come to outlast that role.
     let may_create = match object {
-        Owned::Table(name) if !access.is_assigned_owner(name) => receiver.is_granted_on_schema(Privilege::Create, schema),
+        Owned::Table(name) if !access.is_assigned_owner(name) => {
+            receiver.is_granted_on_schema(Privilege::Create, schema)
+        }
         _ => receiver.holds_on_schema(Privilege::Create, schema),
     };
     receiver.unless(may_create, || format!("a grant of CREATE on schema {schema} to own {object}"))

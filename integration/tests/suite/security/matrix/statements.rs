@@ -118,6 +118,8 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("GRANT SELECT (a) ON u TO team", Admin, Succeeds),
     ("CREATE POLICY own ON t USING (TRUE)", Admin, Succeeds),
     ("ALTER POLICY own ON t USING (FALSE)", Admin, Succeeds),
+    ("COMMENT ON POLICY own ON t IS 'nothing'", Admin, Succeeds),
+    ("ALTER DEFAULT PRIVILEGES FOR ROLE team REVOKE SELECT ON TABLES FROM ann", Admin, Succeeds),
     ("DROP POLICY own ON t", Admin, Succeeds),
     ("ALTER TABLE t DISABLE ROW LEVEL SECURITY", Admin, Succeeds),
     ("SET ROLE missing", User, IsAnswered),

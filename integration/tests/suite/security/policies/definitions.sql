@@ -91,3 +91,14 @@ BEGIN; CREATE TABLE w AS SELECT 1 AS id UNION SELECT 2; GRANT SELECT ON w TO ann
 ann> SELECT id FROM w
 DROP OWNED BY crew
 ann> SELECT id FROM w
+CREATE POLICY noted ON w USING (true)
+COMMENT ON POLICY noted ON w IS 'it''s open'
+COMMENT ON POLICY missing ON w IS 'x'
+COMMENT ON POLICY noted ON missing IS 'x'
+ann> COMMENT ON POLICY noted ON w IS 'mine'
+ALTER POLICY noted ON w USING (id > 0)
+ALTER POLICY noted ON w RENAME TO kept
+SELECT polname, obj_description(oid, 'pg_policy') FROM pg_policy WHERE polname = 'kept'
+SELECT description FROM pg_description WHERE classoid = 'pg_policy'::regclass
+COMMENT ON POLICY kept ON w IS NULL
+SELECT count(*) FROM pg_description WHERE classoid = 'pg_policy'::regclass

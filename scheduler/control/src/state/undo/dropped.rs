@@ -76,14 +76,16 @@ impl DroppedTable {
     /// Whether a user could have dropped it. Grants of today are on another table, even if the name is the same.
     #[must_use]
     pub fn is_managed_by(&self, access: &Access) -> bool {
-        (access.has_role(Role::Write) || self.droppers.iter().any(|user| access.inherits(user))) && !self.restricts(access)
+        (access.has_role(Role::Write) || self.droppers.iter().any(|user| access.inherits(user)))
+            && !self.restricts(access)
     }
 
     /// Whether it has row security, and the user neither bypasses that nor owned it.
     pub(in crate::state) fn restricts(&self, access: &Access) -> bool {
         let is_creator = access.has_role(Role::Write) && self.creator.as_ref().is_some_and(|own| access.inherits(own));
         let is_owner = self.grants.iter().any(|(user, held)| held.contains(&Privilege::Owner) && access.inherits(user));
-        self.security.as_ref().is_some_and(|own| own.is_enabled) && !(access.bypasses_policies() || is_creator || is_owner)
+        self.security.as_ref().is_some_and(|own| own.is_enabled)
+            && !(access.bypasses_policies() || is_creator || is_owner)
     }
 
     /// Forgets what it remembers of other users.

@@ -169,7 +169,10 @@ pub(super) fn defaults(catalog: &Catalog, rows: &mut Rows) {
         let own = on.schema.is_none().then(|| granted.name_of(role));
         let mut items: Items<'_> = own.map(|creator| (creator, of_owner.to_owned())).into_iter().collect();
         for (grantee, held) in held.into_iter().filter(|(grantee, _)| Some(*grantee) != own) {
-            items.push((grantee, if on.are_sequences { letters(&held, &OF_SEQUENCES) } else { letters_of_table(&held) }));
+            items.push((
+                grantee,
+                if on.are_sequences { letters(&held, &OF_SEQUENCES) } else { letters_of_table(&held) },
+            ));
         }
         row!(rows, oid: hashed_oid("default privileges", schema, &format!("{kind} {}", on.creator)), defaclrole: role,
             defaclnamespace: schema, defaclobjtype: kind, defaclacl: granted.list(&items, role));
