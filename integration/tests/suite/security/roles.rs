@@ -263,6 +263,8 @@ fn owners_cannot_borrow_the_privileges_of_others() {
         ];
         all(&ann, &below).await?;
         denied(&ann, "SELECT * FROM above").await?;
+        let refused = ann.update("CREATE POLICY names ON own USING (EXISTS (SELECT missing FROM papers))").await;
+        ensure!(refused.as_ref().is_err_and(|failure| !failure.to_string().contains("level")), "{refused:?}");
         admin.update("GRANT SELECT ON t TO ann").await?;
         ensure!(column(&ann, "SELECT * FROM above").await? == ["hidden"]);
 

@@ -48,7 +48,9 @@ pub(super) async fn checked(
     let [schema, name] = [table.schema.as_str(), table.table.as_str()].map(quoted_identifier);
     let query = dialect.view(format!("SELECT 1 FROM {schema}.{name} WHERE ({})", text(&condition)));
     let attempt = engine.bypassing_policies().announcing(state)?;
-    let plan = attempt.logical(ViewQuery::parse(&query, &Names::Public)?.statement, None).boxed().await?;
+    let planned = attempt.logical(ViewQuery::parse(&query, &Names::Public)?.statement, None).boxed().await;
+    // It is planned with all tables, also those that the user does not see.
+    let plan = planned.map_err(|error| if engine.is_admin() { error } else { error.without_suggested_columns() })?;
     if let Some(name) = plan.get_parameter_names()?.into_iter().min() {
         return Err(Error::invalid(format!("there is no parameter {name}")).with(Condition::UnboundParameter));
     }
