@@ -47,9 +47,10 @@ use datafusion::{
         execution_plan::CardinalityEffect,
         metrics::{ExecutionPlanMetricsSet, MetricsSet},
         statistics::{ChildStats, StatisticsArgs},
+        stream::RecordBatchStreamAdapter,
     },
 };
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use metrics::gauge;
 use parking_lot::Mutex;
 use tokio_util::{
@@ -99,6 +100,8 @@ pub struct PacedExec {
     join_input: JoinInput,
     /// Rows of the first slice, if the consumer has asked for more than [`FIRST_ROWS`].
     first_rows: OnceLock<usize>,
+    /// Each slice has one row.
+    is_single: bool,
 }
 
 impl PacedExec {
@@ -114,7 +117,15 @@ impl PacedExec {
             metrics: ExecutionPlanMetricsSet::new(),
             join_input: JoinInput::default(),
             first_rows: OnceLock::new(),
+            is_single: false,
         }
+    }
+
+    /// Hands on one row at a time. Only for the part of a plan that the scheduler runs: the codec leaves this out.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn single_rows(input: Arc<dyn ExecutionPlan>) -> Self {
+        Self { is_single: true, ..Self::new(input, Pace::Slices) }
     }
 
     /// Has `node`, if it is paced, start with whole batches. For a consumer that works in bounded steps.
@@ -167,7 +178,7 @@ impl ExecutionPlan for PacedExec {
 
     fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
         let input = children.pop().ok_or_else(|| DataFusionError::Internal("a pace needs one input".into()))?;
-        Ok(Arc::new(Self::new(input, self.pace)))
+        Ok(Arc::new(Self { is_single: self.is_single, ..Self::new(input, self.pace) }))
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
@@ -186,6 +197,7 @@ impl ExecutionPlan for PacedExec {
                 in_turns(rows, end(), account.map(|account| account.eviction().clone()))
             }
             Pace::Polled => unread_probe::polled_anyway(rows, end()),
+            Pace::Slices if self.is_single => one_by_one(rows),
             Pace::Slices => {
                 let size = self.first_rows.get().copied().unwrap_or(FIRST_ROWS);
                 Box::pin(InSlices { rows, rest: None, size, sent: None, least: Duration::MAX })
@@ -212,6 +224,14 @@ impl ExecutionPlan for PacedExec {
     fn cardinality_effect(&self) -> CardinalityEffect {
         CardinalityEffect::Equal
     }
+}
+
+fn one_by_one(batches: SendableRecordBatchStream) -> SendableRecordBatchStream {
+    let schema = batches.schema();
+    let rows = batches.map_ok(|batch| {
+        stream::iter((0..batch.num_rows()).map(move |at| Ok::<_, DataFusionError>(batch.slice(at, 1))))
+    });
+    Box::pin(RecordBatchStreamAdapter::new(schema, rows.try_flatten()))
 }
 
 /// In the session of a task: cancelled when nobody waits for the task any more.
@@ -508,8 +528,7 @@ mod tests {
         array::{AsArray, Int64Array},
         datatypes::{DataType, Field, Int64Type, Schema},
     };
-    use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-    use futures::{FutureExt, TryStreamExt, stream};
+    use futures::FutureExt;
 
     use super::*;
 

@@ -129,3 +129,22 @@ DROP TYPE missing
 DROP TYPE other."Level", feeling CASCADE
 SELECT * FROM p ORDER BY k
 SELECT count(*) FROM pg_enum
+-- Lists, rows and views keep the order
+CREATE TYPE rev AS ENUM ('z', 'b', 'a')
+CREATE TABLE r (k INT PRIMARY KEY, v rev, vs rev[]); INSERT INTO r VALUES (1, 'a', '{a,z}'), (2, 'z', '{z}'), (3, 'b', '{b,a}')
+SELECT k, vs > '{b}', '{b}' >= vs, 'b' < ANY(vs), 'b' >= ALL(vs), greatest(vs, ARRAY[v])::text FROM r ORDER BY k
+SELECT min(vs)::text, max(vs)::text FROM r
+SELECT k FROM r ORDER BY (v, k)
+SELECT k, rank() OVER (ORDER BY (v, k)) FROM r ORDER BY k
+SELECT k FROM r ORDER BY array_append(vs, 'b')
+SELECT k FROM r ORDER BY coalesce(vs, '{}')
+SELECT unnest(vs[1:1] || v || array_remove(vs, 'b')) AS x FROM r ORDER BY x
+SELECT unnest(ARRAY(SELECT v FROM r)) AS x ORDER BY x
+CREATE VIEW parts AS SELECT u, vs[1] AS f, ARRAY[v] AS g FROM r, unnest(vs) u
+SELECT min(u), min(f), min(g)::text FROM parts
+CREATE VIEW merged AS SELECT v FROM r UNION SELECT 'b'
+SELECT v FROM merged ORDER BY v
+CREATE TABLE kept AS SELECT unnest(vs) AS u FROM r
+INSERT INTO kept VALUES ('y')
+UPDATE r SET vs[1] = 'y'
+UPDATE r SET vs[1] = 'b'; SELECT vs::text FROM r ORDER BY vs

@@ -181,3 +181,18 @@ ALTER TABLE child ADD m SMALLSERIAL, DROP n
 INSERT INTO child DEFAULT VALUES RETURNING id, m
 COMMIT
 SELECT relname FROM pg_class WHERE relkind = 'S' ORDER BY 1
+-- Calls are made row by row where that matters
+CREATE SEQUENCE by_row; CREATE TABLE pairs (a INT, b TEXT)
+INSERT INTO pairs VALUES (nextval('by_row'), 'n' || currval('by_row')), (nextval('by_row'), 'm' || lastval()), (0, NULL)
+INSERT INTO pairs SELECT nextval('by_row'), currval('by_row') FROM generate_series(1, 7)
+SELECT * FROM pairs ORDER BY a
+SELECT g % 2 = 0 AND nextval('by_row') > 0 FROM generate_series(1, 8) g
+SELECT g FROM generate_series(1, 8) g WHERE g % 2 = 0 OR nextval('by_row') < 0
+SELECT g FROM generate_series(1, 50) g WHERE nextval('by_row') > 0 LIMIT 3
+SELECT count(*) FROM generate_series(1, 8) g WHERE nextval('by_row') + 1 + 1 > 0 AND nullif(g, 3) > 2
+SELECT nextval('by_row')
+-- A default keeps the instant that it meant
+SET timezone = 'America/New_York'; ALTER TABLE pairs ADD at TIMESTAMPTZ DEFAULT '2020-01-01 00:00'
+SET timezone = 'UTC'; INSERT INTO pairs (a) VALUES (-1); SELECT DISTINCT at FROM pairs
+ALTER TABLE pairs ADD "" INT
+ALTER TABLE pairs RENAME a TO ""

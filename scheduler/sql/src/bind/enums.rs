@@ -14,7 +14,9 @@ use datafusion::{
     common::{ScalarValue, TableReference},
     error::Result as DfResult,
     logical_expr::{
-        Expr, LogicalPlanBuilder, Operator, SortExpr, lit,
+        Expr, LogicalPlanBuilder, Operator, SortExpr,
+        expr::ScalarFunction,
+        lit,
         sqlparser::ast::{self, ArrayElemTypeDef},
     },
 };
@@ -23,12 +25,14 @@ use super::{
     Binder, Catalog,
     calls::arguments_of,
     error::{Result, invalid, unsupported},
-    scope::{Scope, reference_of},
+    lists::{Operand, keeps_elements, operand},
+    scope::{Relation, Scope, columns_of, project, reference_of},
     types::SqlType,
 };
 use crate::{
     ast::shorthands::is_try,
     dialect::numbers::{text_of, type_of},
+    logical::text_types,
     syntax::plain,
 };
 
@@ -136,10 +140,78 @@ impl Binder<'_> {
         }
     }
 
+    /// Undoes [`Self::by_position`].
+    fn by_label(&self, own: SqlType, value: &mut Expr) {
+        match (self.labels(own), own) {
+            (Some(labels), SqlType::Enum(_)) => *value = labels.label(take(value)),
+            (Some(labels), _) => *value = labels.labels_at(take(value)),
+            (None, _) => {}
+        }
+    }
+
+    /// Does that for the fields of a row that is written out. Returns whether it has changed one.
+    pub(super) fn fields_by_position(&self, value: &mut Expr, scope: &Scope<'_>) -> bool {
+        let Expr::ScalarFunction(row) = value else { return false };
+        if !matches!(row.name(), "struct" | "named_struct") {
+            return false;
+        }
+        let mut is_changed = false;
+        for field in &mut row.args {
+            let own = self.type_of(field, scope);
+            self.by_position(own, field);
+            is_changed |= own.is_of_enum() | self.fields_by_position(field, scope);
+        }
+        is_changed
+    }
+
     fn keys_by_position(&self, keys: &mut [SortExpr], scope: &Scope<'_>) {
         for key in keys {
             self.by_position(self.type_of(&key.expr, scope), &mut key.expr);
         }
+    }
+
+    /// The same for rows, unless they must equal an argument.
+    fn rows_by_position(&self, keys: &mut [SortExpr], scope: &Scope<'_>) {
+        for key in keys {
+            self.fields_by_position(&mut key.expr, scope);
+        }
+    }
+
+    /// Orders two lists of an enum type by position. It must precede the casts of the dialect, which hide the type.
+    pub(super) fn order_enum_lists(&self, expr: &mut Expr, scope: &Scope<'_>) -> DfResult<()> {
+        if let Expr::BinaryExpr(pair) = expr
+            && is_order(pair.op)
+            && [&pair.left, &pair.right].iter().any(|side| matches!(self.type_of(side, scope), SqlType::EnumList(_)))
+        {
+            self.compare_positions(vec![pair.left.as_mut(), pair.right.as_mut()], scope)?;
+        }
+        Ok(())
+    }
+
+    /// The type of a call that makes a list of the elements of enum lists.
+    pub(super) fn enum_list_of(&self, call: &ScalarFunction, first: SqlType, scope: &Scope<'_>) -> Option<SqlType> {
+        let lists = call.args.iter().enumerate().filter(|(at, _)| operand(call.name(), *at) == Some(Operand::List));
+        let mut types = lists.map(|(at, list)| if at == 0 { first } else { self.type_of(list, scope) });
+        keeps_elements(call.name()).then(|| types.find(|own| matches!(own, SqlType::EnumList(_))))?
+    }
+
+    /// Casts the enum columns whose type the plan does not show, so that a view or a new table has it.
+    pub(super) fn show_enums(&self, mut rows: Relation) -> Result<Relation> {
+        if !rows.columns.iter().any(|own| own.sql_type.is_of_enum()) {
+            return Ok(rows);
+        }
+        let (shown, mut values) = (text_types::enums::of_columns(&rows.plan), columns_of(&rows.plan));
+        let mut is_changed = false;
+        for ((value, own), _) in values.iter_mut().zip(&rows.columns).zip(shown).filter(|(_, shown)| shown.is_none()) {
+            let Some(labels) = self.labels(own.sql_type) else { continue };
+            let is_list = matches!(own.sql_type, SqlType::EnumList(_));
+            let checked = if is_list { labels.checked_list(take(value)) } else { labels.checked(take(value)) };
+            (*value, is_changed) = (checked.alias_qualified(own.column.relation.clone(), &own.column.name), true);
+        }
+        if is_changed {
+            rows.plan = project(rows.plan, values)?;
+        }
+        Ok(rows)
     }
 
     /// Checks the literals and parameters among values that meet an enum value.
@@ -155,11 +227,11 @@ impl Binder<'_> {
     }
 
     /// Replaces values that are compared by their positions, if one is an enum value. Returns its type.
-    fn compare_positions(&self, values: Vec<&mut Expr>, scope: &Scope<'_>) -> DfResult<Option<Labels>> {
+    fn compare_positions(&self, values: Vec<&mut Expr>, scope: &Scope<'_>) -> DfResult<Option<SqlType>> {
         let mut types = values.iter().map(|value| self.type_of(value, scope));
         if let Some(list) = types.find(|own| matches!(own, SqlType::EnumList(_))) {
             values.into_iter().for_each(|value| self.by_position(list, value));
-            return Ok(None);
+            return Ok(Some(list));
         }
         let Some(labels) = self.common_enum(values.iter().map(|value| &**value), scope)? else { return Ok(None) };
         for value in values {
@@ -172,13 +244,13 @@ impl Binder<'_> {
                 _ => *value = labels.position(take(value)),
             }
         }
-        Ok(Some(labels))
+        Ok(Some(SqlType::Enum(labels.id)))
     }
 
     /// Makes an aggregate or window function choose by position. Returns the type, if it returns a position then.
-    fn choose_by_position(&self, name: &str, values: &mut [Expr], scope: &Scope<'_>) -> DfResult<Option<Labels>> {
+    fn choose_by_position(&self, name: &str, values: &mut [Expr], scope: &Scope<'_>) -> DfResult<Option<SqlType>> {
         match values {
-            [value, ..] if BY_VALUE.contains(&name) && matches!(self.type_of(value, scope), SqlType::Enum(_)) => {
+            [value, ..] if BY_VALUE.contains(&name) && self.type_of(value, scope).is_of_enum() => {
                 self.compare_positions(vec![value], scope)
             }
             [_, key, ..] if BY_KEY.contains(&name) => self.compare_positions(vec![key], scope).map(|_| None),
@@ -225,11 +297,19 @@ impl Binder<'_> {
                 ("coalesce" | "make_array" | "nullif" | "nvl", values) => {
                     self.check_labels(values.collect(), scope).map(|()| None)
                 }
+                (name @ ("array_max" | "array_min" | "array_sort"), mut values) => Ok(values.next().and_then(|list| {
+                    let own @ SqlType::EnumList(_) = self.type_of(list, scope) else { return None };
+                    self.by_position(own, list);
+                    Some(if name == "array_sort" { own } else { own.element() })
+                })),
                 _ => Ok(None),
             },
             Expr::AggregateFunction(call) => {
                 let keys = Vec::from_iter(call.params.order_by.iter().map(|key| self.type_of(&key.expr, scope)));
                 self.keys_by_position(&mut call.params.order_by, scope);
+                if !call.params.distinct {
+                    self.rows_by_position(&mut call.params.order_by, scope);
+                }
                 if call.params.distinct
                     && let Some(labels) = keys.iter().find_map(|own| self.labels(*own))
                 {
@@ -249,12 +329,13 @@ impl Binder<'_> {
             Expr::WindowFunction(call) => {
                 let call = call.as_mut();
                 self.keys_by_position(&mut call.params.order_by, scope);
+                self.rows_by_position(&mut call.params.order_by, scope);
                 self.choose_by_position(call.fun.name(), &mut call.params.args, scope)
             }
             _ => Ok(None),
         };
-        if let Some(labels) = chosen? {
-            *expr = labels.label(take(expr));
+        if let Some(own) = chosen? {
+            self.by_label(own, expr);
         }
         Ok(())
     }

@@ -217,6 +217,7 @@ impl Binder<'_> {
             return Ok(expr);
         }
         self.show_operands(&mut expr, scope.schema)?;
+        self.order_enum_lists(&mut expr, scope)?;
         let zone = self.session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00");
         let expr = typed::adapt(expr, scope.schema, zone)?;
         if self.session.config().get_extension::<versions::Storing>().is_some()

@@ -100,7 +100,10 @@ impl Binder<'_> {
                     vec![self.sort_value(&written.expr, "ORDER BY", clauses, grouping, scope).at(|| written.span())?]
                 }
             };
-            for key in keys {
+            for mut key in keys {
+                if clauses.distinct.is_none() && self.fields_by_position(&mut key.sort.expr, scope) {
+                    key.output = None;
+                }
                 order.push(Key { sort: sort_key(key.sort.expr, written)?, ..key });
             }
         }

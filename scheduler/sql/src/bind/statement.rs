@@ -67,6 +67,9 @@ impl Binder<'_> {
 
     fn rows(&mut self, query: &ast::Query, role: Role<'_>) -> Result<Relation> {
         let mut rows = self.query(query, role, None)?;
+        if role == Role::Result {
+            rows = self.show_enums(rows)?;
+        }
         if self.is_postgresql() {
             rows.plan = input_order::keep(rows.plan)?;
         }

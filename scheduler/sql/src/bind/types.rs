@@ -124,6 +124,11 @@ impl SqlType {
         }
     }
 
+    /// Whether it is an enum type, or a list of one.
+    pub(super) fn is_of_enum(self) -> bool {
+        matches!(self, Self::Enum(_) | Self::EnumList(_))
+    }
+
     fn is_json_list(self) -> bool {
         matches!(self, Self::List { of: Element::Json | Element::Jsonb, .. })
     }
@@ -232,6 +237,10 @@ impl Binder<'_> {
                 json::JSONB_ARRAY_CAST => SqlType::declared_list(Element::Jsonb),
                 uuids::ARRAY_CAST => SqlType::UUIDS,
                 ELEMENT => first(&call.args).element(),
+                "array_max" | "array_min" => match first(&call.args) {
+                    own @ SqlType::EnumList(_) => own.element(),
+                    _ => SqlType::Arrow,
+                },
                 name if json::returns_jsonb(name) => SqlType::Jsonb,
                 name if json::returns_json(name) => SqlType::Json,
                 name if uuids::returns_uuid(name) => SqlType::Uuid,
@@ -241,7 +250,7 @@ impl Binder<'_> {
                 _ => match first(&call.args) {
                     own if own.is_json_list() && is_list_of_texts(&numbers::type_of(expr, scope.schema)) => own,
                     own if self.returns_uuids(call, own, scope) => SqlType::UUIDS,
-                    _ => SqlType::Arrow,
+                    own => self.enum_list_of(call, own, scope).unwrap_or(SqlType::Arrow),
                 },
             },
             _ => SqlType::Arrow,
@@ -256,6 +265,10 @@ impl Binder<'_> {
     /// The type of a choice among values: all have it, or are literals in its stored form.
     pub(super) fn common_type(&self, values: Vec<&Expr>, scope: &Scope<'_>) -> SqlType {
         let types = Vec::from_iter(values.iter().map(|value| self.type_of(value, scope)));
+        // The others are literals that have become lists of strings.
+        if let Some(list) = types.iter().find(|own| matches!(own, SqlType::EnumList(_))) {
+            return *list;
+        }
         let common = types.iter().copied().fold(SqlType::Untyped, SqlType::common);
         let fits = |value: &&Expr| match (text_of(value), common) {
             (Some(_), SqlType::Char(_)) => false,

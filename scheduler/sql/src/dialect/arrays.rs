@@ -121,7 +121,8 @@ fn shape(array: &[Element]) -> Option<Vec<usize>> {
 pub(super) fn with_element(array: Expr, subscripts: &mut [Expr], value: Expr, schema: &DFSchema) -> Result<Expr> {
     let (_, field) = array.to_field(schema)?;
     let element = subscripts.iter().try_fold(field.data_type(), |own, _| item_of(own).map(|item| item.data_type()));
-    let Some(element) = element.filter(|_| MarkedType::of(&field).is_none()) else {
+    let Some(element) = element.filter(|_| MarkedType::of(&field).is_none() || MarkedType::enum_of(&field).is_some())
+    else {
         let message =
             "assigning to a subscript is supported only for JSONB, and for an element of an array that is not of JSON";
         return Err(Error::unsupported(message).into());

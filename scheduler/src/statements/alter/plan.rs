@@ -398,6 +398,14 @@ pub(crate) fn check_change(state: &ClusterState, table: &Table, change: &ColumnC
 }
 
 pub(super) fn check_columns(table: &Table, part: &ColumnChange) -> Result<()> {
+    let new_name = match part {
+        ColumnChange::Add { column } => Some(column.name()),
+        ColumnChange::Rename { to, .. } => Some(to),
+        _ => None,
+    };
+    if new_name.is_some_and(String::is_empty) {
+        return Err(Error::invalid("the name of a column cannot be empty").with(Condition::Syntax));
+    }
     table.altered(part)?;
     if !keeps_values(&table.schema.0, part) && partitions_by(table, part.name())? {
         let text = format!("table {} is partitioned by column {}, which stays as it is", table.name, part.name());

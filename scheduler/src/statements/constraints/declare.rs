@@ -17,16 +17,17 @@ use ancho_control::state::{
 use ancho_planner::{catalog::session_functions, distribute::topology::Topology};
 use ancho_sql::passes::locate_in_row;
 use arrow::{
-    array::RecordBatch,
+    array::{ArrayRef, RecordBatch},
     datatypes::{DataType, Field, FieldRef, Schema, SchemaRef},
+    util::display::array_value_to_string,
 };
 use datafusion::{
     execution::SessionState,
     logical_expr::{
         Expr, LogicalPlan, Projection,
         sqlparser::ast::{
-            CheckConstraint, CreateTable, Expr as SqlExpr, Ident, IndexColumn, NullsDistinctOption, OrderByOptions,
-            Spanned, TableConstraint, UniqueConstraint, Value,
+            CheckConstraint, CreateTable, DataType as SqlType, Expr as SqlExpr, Ident, IndexColumn,
+            NullsDistinctOption, OrderByOptions, Spanned, TableConstraint, TimezoneInfo, UniqueConstraint, Value,
         },
     },
 };
@@ -282,16 +283,45 @@ pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
 pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value: &SqlExpr) -> Result<String> {
     let sql = stored(session, &*of_column_type(column, value)?)?;
     let verified = match check_closed(value) {
-        Ok(()) => Box::pin(defaults::constant(&storing(session), column, &sql)).await.map(drop),
-        refused => refused,
+        Ok(()) => Box::pin(defaults::constant(&storing(session), column, &sql)).await,
+        Err(refused) => Err(refused),
     };
-    verified.map(|()| sql).map_err(|mut error| {
+    let fixed = |constant: Option<ArrayRef>| match constant.and_then(|own| as_instant(session, value, &own)) {
+        Some(instant) => stored(session, &instant),
+        None => Ok(sql),
+    };
+    verified.and_then(fixed).map_err(|mut error| {
         if error.condition == Some(Condition::UnknownColumn) {
             "it cannot refer to a column; write a string in single quotes".clone_into(&mut error.message);
         }
         let error = error.context(&format!("DEFAULT of column {}", column.name()));
         locate_in_row(&storing(session), error, value, "", &Schema::empty())
     })
+}
+
+/// A literal for a `TIMESTAMPTZ` with its offset, so that it does not depend on the time zone of each writer.
+fn as_instant(session: &SessionState, written: &SqlExpr, constant: &ArrayRef) -> Option<SqlExpr> {
+    if !SqlDialect::of(session.config()).is_postgresql()
+        || !matches!(constant.data_type(), DataType::Timestamp(_, Some(_)))
+    {
+        return None;
+    }
+    let mut fixed = written.clone();
+    let literal = match &mut fixed {
+        SqlExpr::Cast {
+            expr, data_type: SqlType::Timestamp(_, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone), ..
+        } => expr.as_mut(),
+        other => other,
+    };
+    let SqlExpr::Value(literal) = literal else { return None };
+    let Value::SingleQuotedString(text) = &mut literal.value else { return None };
+    // Such as `infinity`, and years that have another form.
+    let utc = array_value_to_string(constant, 0).ok()?;
+    if ![text.as_str(), utc.as_str()].iter().all(|own| own.starts_with(['1', '2'])) {
+        return None;
+    }
+    *text = format!("{}+00", utc.strip_suffix('Z')?.replace('T', " "));
+    Some(fixed)
 }
 
 /// A string for an enum column as a cast to its type, which checks it.

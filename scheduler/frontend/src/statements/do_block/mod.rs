@@ -2,7 +2,10 @@
 mod conditions;
 mod parse;
 
-use std::ops::ControlFlow;
+use std::{
+    ops::ControlFlow,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use ancho_core::{
     error::{Condition, Error, ErrorKind, Refinement, Result},
@@ -26,7 +29,8 @@ impl DoBlock {
     }
 
     pub(crate) async fn run(&self, statements: &Statements, transaction: &str) -> Result<()> {
-        let run = Run { statements, transaction, savepoints: 0, handled: None };
+        let found = AtomicBool::new(false);
+        let run = Run { statements, transaction, savepoints: 0, handled: None, found: &found };
         // The position would be in an inner statement.
         run.block(&self.0).await.map(drop).map_err(|error| error.at_position(None))
     }
@@ -40,6 +44,8 @@ struct Run<'a> {
     savepoints: usize,
     /// The error whose handler is running.
     handled: Option<&'a Error>,
+    /// Whether the last `PERFORM` or write had a row.
+    found: &'a AtomicBool,
 }
 
 impl<'a> Run<'a> {
@@ -62,8 +68,8 @@ impl<'a> Run<'a> {
                 return Err(error);
             }
             self.savepoint("RELEASE").await?;
-            let Run { statements, transaction, savepoints, .. } = self;
-            Run { statements, transaction, savepoints, handled: Some(&error) }.steps(steps).await
+            let Run { statements, transaction, savepoints, found, .. } = self;
+            Run { statements, transaction, savepoints, handled: Some(&error), found }.steps(steps).await
         })
     }
 
@@ -80,7 +86,15 @@ impl<'a> Run<'a> {
 
     async fn step(self, step: &'a Step) -> Result<Flow> {
         match step {
-            Step::Sql(sql) => self.execute(sql).await?,
+            Step::Sql(sql) => {
+                let has_rows = self.execute(sql).await?;
+                if matches!(
+                    Verb::of(sql),
+                    Verb::Select | Verb::With | Verb::Insert | Verb::Update | Verb::Delete | Verb::Merge
+                ) {
+                    self.found.store(has_rows, Ordering::Relaxed);
+                }
+            }
             Step::Execute(expression) => {
                 let null = || Error::invalid("the argument of EXECUTE is NULL").with(Condition::BadArgument);
                 let text = self.value(expression).await?.ok_or_else(null)?;
@@ -157,17 +171,19 @@ impl<'a> Run<'a> {
         Ok(prepared.handle)
     }
 
-    /// Runs a statement, and discards its rows.
-    async fn execute(self, sql: &str) -> Result<()> {
+    /// Runs a statement, and discards its rows. Returns whether it has returned or changed any.
+    async fn execute(self, sql: &str) -> Result<bool> {
         let statements = self.current();
         let handle = self.prepare(&statements, sql).await?;
         if handle.kind == StatementKind::Update {
-            return statements.update(handle, RequestId::default()).await.map(drop);
+            return statements.update(handle, RequestId::default()).await.map(|count| count > 0);
         }
         let discard = async {
-            let mut rows = statements.run(handle).await?.rows;
-            while rows.try_next().await?.is_some() {}
-            Ok(())
+            let (mut rows, mut has_rows) = (statements.run(handle).await?.rows, false);
+            while let Some(batch) = rows.try_next().await? {
+                has_rows |= batch.num_rows() > 0;
+            }
+            Ok(has_rows)
         };
         unless_cancelled(&statements, discard).await
     }
@@ -175,6 +191,7 @@ impl<'a> Run<'a> {
     /// The value of an expression as text.
     async fn value(self, expression: &str) -> Result<Option<String>> {
         let statements = self.current();
+        let expression = with_found(expression, self.found.load(Ordering::Relaxed));
         let handle = self.prepare(&statements, &format!("SELECT {expression}")).await?;
         if handle.kind != StatementKind::Query {
             return Err(Error::unsupported("INTO is not supported in a DO block"));
@@ -194,6 +211,17 @@ impl<'a> Run<'a> {
         };
         unless_cancelled(&statements, read).await
     }
+}
+
+/// The expression with the value of `FOUND`. From its first query on, that name is a column's.
+fn with_found(expression: &str, found: bool) -> String {
+    let tokens = sql_text::significant(expression).take_while(|token| !(token.is("select") || token.is("from")));
+    let starts = Vec::from_iter(tokens.filter(|token| token.is("found")).map(|token| token.start));
+    let mut text = expression.to_owned();
+    for start in starts.into_iter().rev() {
+        text.replace_range(start..start + "found".len(), if found { "true" } else { "false" });
+    }
+    text
 }
 
 /// An update notices a cancel request itself.

@@ -1,6 +1,7 @@
 //! Functions with side effects, such as `pg_advisory_lock`. They run in the scheduler, once for each row.
 //!
 //! They are volatile, so no call is folded, and a plan that has one is neither cached nor sent to an executor.
+mod by_row;
 mod placement;
 
 use std::{
@@ -22,7 +23,10 @@ use datafusion::{
 };
 use futures::{FutureExt, future::BoxFuture};
 
-pub(crate) use self::placement::place_calls;
+pub(crate) use self::{by_row::pace_calls, placement::place_calls};
+
+/// True for every row. It keeps the calls whose results nothing else reads.
+static KEEP: Declaration = Declaration { name: "ancho_keep", forms: &[&[DataType::Null]], returns: DataType::Boolean };
 
 /// The name and the types of a function.
 #[derive(Debug)]

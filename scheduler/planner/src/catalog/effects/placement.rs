@@ -2,10 +2,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::tree::{PlanTree, Tree};
-use arrow::{
-    array::{ArrayRef, BooleanArray},
-    datatypes::DataType,
-};
+use arrow::array::{ArrayRef, BooleanArray};
 use datafusion::{
     common::{
         Column,
@@ -16,13 +13,12 @@ use datafusion::{
 };
 use futures::FutureExt;
 
-use super::{Body, Declaration, function, is_effect};
-
-static KEEP: Declaration = Declaration { name: "ancho_keep", forms: &[&[DataType::Null]], returns: DataType::Boolean };
+use super::{Body, KEEP, by_row, function, is_effect};
 
 pub(crate) fn place_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
     let found = plan.apply_plans(|node| {
-        Ok(if results(node).is_empty() { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
+        let is_listed = matches!(node, LogicalPlan::Values(list) if by_row::listed(list)?.is_some());
+        Ok(if is_listed || !results(node).is_empty() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
     if found != TreeNodeRecursion::Stop {
         return Ok(plan);
@@ -30,6 +26,7 @@ pub(crate) fn place_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
     let placed = plan.transform_plans_up(|node| {
         let changed = match &node {
             LogicalPlan::Sort(sort) => after_sort(sort)?,
+            LogicalPlan::Values(list) => by_row::listed(list)?,
             LogicalPlan::SubqueryAlias(alias) => {
                 let aliased = kept(&alias.input)?.map(|input| SubqueryAlias::try_new(input, alias.alias.clone()));
                 aliased.transpose()?.map(LogicalPlan::SubqueryAlias)

@@ -3,10 +3,7 @@
 //! Before it, [`ancho_sql::passes`] has turned the statement into a plan. The logical phase repeats; the others run once.
 use std::sync::Arc;
 
-use ancho_common::{
-    operators::replace,
-    plan::{pace::PacedExec, pacing::pace},
-};
+use ancho_common::{operators::replace, plan::pace::PacedExec};
 use ancho_semantics::{
     dialect::floats::canonicalize_keys,
     exact::decimal_kernels::DecimalKernels,
@@ -32,7 +29,7 @@ use super::{
     Step::{self, Analyze, Colocated, Cost, DataFusion, Distributed, Finish, Logical, Part, Physical, Rewrite},
 };
 use crate::{
-    catalog::time_zone::LocalCasts,
+    catalog::{effects::pace_calls, time_zone::LocalCasts},
     distribute::{guard, slots::StampSlots},
     optimizer::{
         asof_joins,
@@ -240,7 +237,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         optional("ancho_join_filters", Distributed(|plan, from| Ok(join_filters::add(plan, from.session)?)),
             "The keys of a join's build side filter the scans on its probe side in the same stage"),
         optional("ancho_index_joins", Part, "A scan looks those keys up in a secondary index"),
-        required("ancho_cooperative_yield", Distributed(|plan, _| Ok(pace(plan)?)),
+        required("ancho_cooperative_yield", Distributed(|plan, _| Ok(pace_calls(plan)?)),
             "Makes long-running operators yield"),
         required("ancho_guard", Distributed(|plan, from| guard::check_in(&plan, from.session.config()).map(|()| plan)),
             "Rejects a plan unless it reads each partition exactly once"),
