@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{ClusterState, Constraints, Table};
 
 /// The key among the defaults, which no column has as its name.
-pub const ENTRY: &str = "__ancho_details";
+pub(super) const ENTRY: &str = "__ancho_details";
 pub const BTREE: &str = "btree";
 /// The access methods of PostgreSQL's indexes, with their OIDs.
 pub const METHODS: [(&str, u32); 6] =

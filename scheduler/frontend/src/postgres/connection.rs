@@ -134,7 +134,7 @@ impl Connection {
     }
 
     /// Shows a statement such as `BEGIN` in `pg_stat_activity`.
-    pub fn note_control(&self, tag: &'static str) {
+    pub(super) fn note_control(&self, tag: &'static str) {
         if let Some(session) = &self.context.session {
             let has_ended = self.block.status() == Status::Idle;
             session.change_activity(|activity| {

@@ -32,7 +32,11 @@ fn in_schema(schema: &str, name: &TableReference) -> TableName {
 
 /// The enum type that a name means. Built-in types come first.
 #[must_use]
-pub fn find_enum<'a>(state: &'a ClusterState, scope: &Scope, name: &TableReference) -> Option<&'a Arc<EnumType>> {
+pub(super) fn find_enum<'a>(
+    state: &'a ClusterState,
+    scope: &Scope,
+    name: &TableReference,
+) -> Option<&'a Arc<EnumType>> {
     match name.schema() {
         _ if name.catalog().is_some_and(|catalog| catalog != CATALOG) => None,
         Some(schema) => match schema.strip_prefix(ENUM_SCHEMA) {
@@ -57,7 +61,7 @@ pub fn labels(own: &EnumType) -> Labels {
 }
 
 /// The name of a type that is not built in, or of the elements of such an array.
-pub fn custom_name(data_type: &mut DataType) -> Option<&mut ObjectName> {
+pub(super) fn custom_name(data_type: &mut DataType) -> Option<&mut ObjectName> {
     match data_type {
         DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) => custom_name(element),
         DataType::Custom(name, modifiers) if modifiers.is_empty() => Some(name),

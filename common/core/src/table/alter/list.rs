@@ -73,11 +73,6 @@ impl ColumnChange {
         (kind_of(column) == Some(REDECLARE)).then(|| unmarked(column))
     }
 
-    #[must_use]
-    pub fn is_redeclaration(&self) -> bool {
-        matches!(self, Self::Widen { column } if kind_of(column) == Some(REDECLARE))
-    }
-
     /// The oldest cluster version whose owners can make it.
     #[must_use]
     pub fn since(&self) -> ClusterVersion {

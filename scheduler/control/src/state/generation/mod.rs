@@ -89,7 +89,7 @@ impl Generation {
 
     /// Whether it needs cluster version 4.
     #[must_use]
-    pub fn names_sequences(&self) -> bool {
+    pub(super) fn names_sequences(&self) -> bool {
         !self.sequences.is_empty() || self.identities.values().any(|identity| identity.serial.is_some())
     }
 
