@@ -47,6 +47,15 @@ impl Server {
     /// # Errors
     /// `initdb` fails.
     pub fn create(programs: PathBuf, port: u16, settings: &str) -> anyhow::Result<Self> {
+        Self::create_from(None, programs, port, settings)
+    }
+
+    /// The same from a tar `archive` of another server's `data`, if there is one. Both then have one system identifier.
+    ///
+    /// # Errors
+    /// `initdb` or `tar` fails.
+    #[doc(hidden)]
+    pub fn create_from(archive: Option<File>, programs: PathBuf, port: u16, settings: &str) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("ancho-postgres-").tempdir().context("make a folder")?;
         let as_root = dir.path().metadata()?.uid() == 0;
         if as_root {
@@ -54,7 +63,10 @@ impl Server {
         }
         let server = Self { port, programs, as_root, process: None, dir };
         let initdb = "-D data -U postgres -A trust -E UTF8 --no-locale --no-sync";
-        succeed(server.as_owner(&server.programs.join("initdb")).args(initdb.split(' ')))?;
+        match archive {
+            Some(archive) => succeed(server.as_owner(Path::new("tar")).args(["-xf", "-"]).stdin(archive))?,
+            None => succeed(server.as_owner(&server.programs.join("initdb")).args(initdb.split(' ')))?,
+        }
         let data = server.dir().join("data");
         fs::write(data.join("postgresql.conf"), format!("{SETTINGS}{settings}"))?;
         fs::write(data.join("pg_hba.conf"), ACCESS)?;

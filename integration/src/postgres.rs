@@ -1,9 +1,10 @@
 //! A real PostgreSQL server on the loopback address: the system's, which `deploy/setup.sh tests` installs.
 use std::{
     fs::{self, File},
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
     process::Command,
+    sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
 
@@ -213,8 +214,12 @@ impl Postgres {
 
     /// Makes the data directory. Blocks.
     fn create(tls: bool) -> anyhow::Result<Self> {
+        static HAS_COPY: AtomicBool = AtomicBool::new(false);
         let settings = if tls { "ssl = on\n" } else { "" };
-        let postgres = Self { server: Server::create(install()?, free_port()?, settings)? };
+        let programs = install()?;
+        // Only the first server of a process is a copy, since a test's servers must differ in their system identifiers.
+        let archive = (!HAS_COPY.swap(true, Ordering::Relaxed)).then(|| empty_data(&programs)).transpose()?;
+        let postgres = Self { server: Server::create_from(archive, programs, free_port()?, settings)? };
         if tls {
             postgres.make_certificates()?;
         }
@@ -243,4 +248,18 @@ fn install() -> anyhow::Result<PathBuf> {
         succeed(Command::new("sh").arg(setup).arg("tests"))?;
     }
     programs()
+}
+
+/// An archive of a new data directory, made once for each installation: `initdb` takes a second of CPU time.
+fn empty_data(programs: &Path) -> anyhow::Result<File> {
+    let installed = programs.join("postgres").metadata()?.ctime();
+    let archive = scratch_dir()?.join(format!("postgres-{installed}.tar"));
+    let lock = File::create(archive.with_extension("lock"))?;
+    lock.lock().context("wait for the archive of a data directory")?;
+    if !archive.exists() {
+        let (server, partial) = (Server::create(programs.to_owned(), 0, "")?, archive.with_extension("partial"));
+        succeed(Command::new("tar").current_dir(server.dir()).arg("-cf").arg(&partial).arg("data"))?;
+        fs::rename(&partial, &archive)?;
+    }
+    Ok(File::open(archive)?)
 }
