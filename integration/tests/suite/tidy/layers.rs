@@ -119,7 +119,7 @@ fn crates_depend_only_on_the_layers_below() {
 fn lines_with(patterns: &[&str], allowed: &str) -> Vec<String> {
     let mut found = Vec::new();
     for (path, product) in product_sources().iter().filter(|(path, _)| !path.starts_with(allowed)) {
-        let lines = product.lines().filter(|line| patterns.iter().any(|pattern| line.contains(pattern)));
+        let lines = product.lines().filter(reads);
         found.extend(lines.map(|line| format!("{path}: {}", line.trim())));
     }
     found
@@ -236,12 +236,16 @@ fn lines_that_read_messages(source: &str) -> Vec<String> {
         "trim_start_matches(",
         "trim_end_matches(",
     ];
-    let mut patterns = vec!["to_string().contains(".to_owned(), "= status.message()".to_owned()];
-    for name in ["message", "message()", "reason", "problem", "error.to_string()"] {
-        for view in ["", ".as_str()", ".to_lowercase()"] {
-            patterns.extend(methods.map(|method| format!("{name}{view}.{method}")));
-        }
-    }
+    let is_searched = |rest: &str| {
+        let rest = [".as_str()", ".to_lowercase()"].iter().find_map(|view| rest.strip_prefix(view)).unwrap_or(rest);
+        rest.strip_prefix('.').is_some_and(|call| methods.iter().any(|method| call.starts_with(method)))
+    };
+    let names = ["message", "message()", "reason", "problem", "error.to_string()"];
+    let reads = |line: &&str| {
+        line.contains("to_string().contains(")
+            || line.contains("= status.message()")
+            || names.iter().any(|name| line.contains(name) && line.split(name).skip(1).any(is_searched))
+    };
     let joined = source.lines().map(str::trim).collect::<Vec<_>>().join("\n").replace("\n.", ".");
     joined.lines().filter(|line| patterns.iter().any(|pattern| line.contains(pattern))).map(str::to_owned).collect()
 }

@@ -208,7 +208,8 @@ fn a_node_that_was_away_catches_up_from_a_snapshot() {
     let away = group.followers()[0];
     group.kill(away);
     let via = group.leader();
-    for number in 0..1300 / 4 {
+    // Their JSON is longer than one chunk of a snapshot.
+    for number in 0..500 / 4 {
         let calls: Vec<_> = (0..4).map(|i| create_table(&format!("t{number}_{i}"))).collect();
         group
             .on(via, |n| async move {
