@@ -1,15 +1,9 @@
-//! Which working columns a statement or a transaction uses, on any scheduler. The others are abandoned.
+//! Which working columns a statement uses, on any scheduler. The others are abandoned.
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use ancho_common::{
-    alter::{ColumnChange, working_name},
-    error::Result,
-    ids::{TableId, WriteId},
+    alter::working_name,
     node_calls::{NodeCalls, decode, encode},
-};
-use ancho_control::{
-    raft::{RaftNode, submit::propose},
-    state::{Command, ConstraintChange},
 };
 use bytes::Bytes;
 use futures::StreamExt;
@@ -68,26 +62,4 @@ impl Drop for Filling {
     fn drop(&mut self) {
         self.all.lock().remove(&self.name);
     }
-}
-
-/// Drops those of these working columns that a table still has, with their defaults, as one version.
-pub(crate) async fn remove(node: &RaftNode, table: TableId, names: &[String]) -> Result<()> {
-    let state = node.linearizable().await?;
-    let Some(table) = state.tables.get(&table) else { return Ok(()) };
-    let present = names.iter().filter(|name| table.schema.0.column_with_name(name).is_some());
-    let drops: Vec<ColumnChange> = present.map(|name| ColumnChange::Drop { name: name.clone() }).collect();
-    if drops.is_empty() {
-        return Ok(());
-    }
-    let mut constraints = table.constraints()?;
-    constraints.defaults.retain(|column, _| !names.contains(column));
-    let change = ConstraintChange {
-        table: table.id,
-        schema_version: table.schema_version,
-        params_version: table.params_version,
-        constraints,
-        indexes: None,
-        column: Some((ColumnChange::list(drops), WriteId::new())),
-    };
-    Box::pin(propose(node, Command::AlterConstraints(Box::new(change)))).await.map(drop)
 }

@@ -169,6 +169,11 @@ impl FileSet {
         &self.schema
     }
 
+    /// Before the first row.
+    pub(crate) fn set_schema(&mut self, schema: Arc<TableSchema>) {
+        self.schema = schema;
+    }
+
     pub(crate) fn shared_schema(&self) -> Arc<TableSchema> {
         Arc::clone(&self.schema)
     }

@@ -6,6 +6,10 @@ use uuid::Uuid;
 use super::partition::{ManifestFile, ManifestSchema, ManifestWrite, check_format};
 use crate::error::{Error, Result};
 use crate::format::encoding::{Blob, Checksum};
+use crate::format::ipc::decode_schema;
+
+/// In the metadata of uncommitted columns: the other schemas that files of the write have, as JSON.
+pub(crate) const EARLIER_SCHEMAS: &str = "cayenne.earlier_schemas";
 
 /// A staged write: everything but the bytes of its data files.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -71,6 +75,16 @@ impl StagedManifest {
     pub fn without_cold_files(mut self) -> Self {
         self.files.iter_mut().for_each(|file| file.cold = None);
         Self { format: super::partition::FORMAT, ..self }
+    }
+
+    /// The schemas of the files that its transaction wrote before it changed columns again.
+    pub(crate) fn earlier_schemas(&self) -> Result<Vec<ManifestSchema>> {
+        if self.files.iter().all(|file| file.schema_id == self.schema.id) {
+            return Ok(Vec::new());
+        }
+        let columns = decode_schema(&self.schema.columns.0).map_err(|detail| self.damaged(detail))?;
+        let Some(text) = columns.metadata().get(EARLIER_SCHEMAS) else { return Ok(Vec::new()) };
+        serde_json::from_str(text).map_err(|error| self.damaged(error.to_string()))
     }
 
     pub(crate) fn damaged(&self, detail: String) -> Error {

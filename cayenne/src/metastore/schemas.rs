@@ -7,7 +7,7 @@ use arrow::datatypes::{Field, Schema};
 use arrow::ipc::writer::StreamWriter;
 use arrow::record_batch::RecordBatch;
 use datafusion::common::ScalarValue;
-use rusqlite::params;
+use rusqlite::{Transaction, params};
 use uuid::Uuid;
 
 use super::{Metastore, signed};
@@ -59,6 +59,27 @@ impl Metastore {
         self.schemas.get(&id).ok_or_else(|| self.damaged(format!("there is no schema {id}")))
     }
 
+    /// The schema itself, or the committed one that it extends.
+    pub(crate) fn committed_schema(&self, schema: &TableSchema) -> Result<&Arc<TableSchema>> {
+        self.schema(schema.committed_id())
+    }
+
+    /// Records an uncommitted schema, unless it is known. It becomes durable with the first write that has it.
+    pub(crate) fn record_uncommitted(&mut self, mut schema: TableSchema) -> Result<Arc<TableSchema>> {
+        let base = schema.committed_id();
+        schema.id = schema.uncommitted_id() - 1;
+        for known in self.schemas.values().filter(|known| known.is_uncommitted() && known.committed_id() == base) {
+            if (&known.logical, &known.stored, &known.defaults) == (&schema.logical, &schema.stored, &schema.defaults) {
+                return Ok(Arc::clone(known));
+            }
+            schema.id = schema.id.min(known.id - 1);
+        }
+        let (row, schema) = (SchemaRow::of(&schema)?, Arc::new(schema));
+        self.commit("record uncommitted columns", |tx| row.insert(tx)).map(drop)?;
+        self.schemas.insert(schema.id, Arc::clone(&schema));
+        Ok(schema)
+    }
+
     /// Records a schema, and a write that will make it the table's.
     pub(crate) fn seal_alter(
         &mut self,
@@ -67,15 +88,10 @@ impl Metastore {
         base_version: u64,
         now_ms: u64,
     ) -> Result<()> {
-        let logical = encode_schema(&schema.logical)?;
-        let stored = if schema.same_names() { None } else { Some(encode_schema(&schema.stored)?) };
-        let defaults = if schema.defaults.is_empty() { None } else { Some(encode_defaults(&schema.defaults)?) };
+        let row = SchemaRow::of(schema)?;
         let stats = encode_columns(&DataSummary::empty(schema.columns()).columns, &schema.logical)?;
         self.commit_durably("record a change of columns", |tx| {
-            tx.execute(
-                "INSERT INTO schemas (schema_id, arrow_ipc, stored_ipc, defaults_ipc) VALUES (?1, ?2, ?3, ?4)",
-                params![schema.id, logical, stored, defaults],
-            )?;
+            row.insert(tx)?;
             tx.execute(
                 "INSERT INTO writes
                     (write_id, mode, schema_id, rows, bytes, files, column_stats, sealed_ms, base_version, deleted_rows)
@@ -93,6 +109,30 @@ impl Metastore {
         })?;
         self.schemas.insert(schema.id, Arc::clone(schema));
         Ok(())
+    }
+}
+
+/// A row of the table `schemas`.
+struct SchemaRow {
+    id: i64,
+    logical: Vec<u8>,
+    stored: Option<Vec<u8>>,
+    defaults: Option<Vec<u8>>,
+}
+
+impl SchemaRow {
+    fn of(schema: &TableSchema) -> Result<Self> {
+        Ok(Self {
+            id: schema.id,
+            logical: encode_schema(&schema.logical)?,
+            stored: if schema.same_names() { None } else { Some(encode_schema(&schema.stored)?) },
+            defaults: if schema.defaults.is_empty() { None } else { Some(encode_defaults(&schema.defaults)?) },
+        })
+    }
+
+    fn insert(&self, tx: &Transaction<'_>) -> rusqlite::Result<()> {
+        let sql = "INSERT INTO schemas (schema_id, arrow_ipc, stored_ipc, defaults_ipc) VALUES (?1, ?2, ?3, ?4)";
+        tx.execute(sql, params![self.id, self.logical, self.stored, self.defaults]).map(drop)
     }
 }
 

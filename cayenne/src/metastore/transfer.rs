@@ -11,6 +11,7 @@ use super::differences::{KnownVectors, raise_format};
 use super::read::WRITE_STATISTICS;
 use super::remote::RemoteRecord;
 use super::runs::insert_runs;
+use super::schemas::encode_schema;
 use super::{FORMAT, Metastore, new_database, signed, unsigned};
 use crate::error::{Error, Result};
 use crate::format::encoding::{Blob, Checksum};
@@ -20,7 +21,7 @@ use crate::manifest::partition;
 use crate::manifest::partition::{
     ManifestFile, ManifestSchema, ManifestVector, ManifestWrite, PartitionManifest, Setting,
 };
-use crate::manifest::staged::{StagedManifest, StagedVector};
+use crate::manifest::staged::{EARLIER_SCHEMAS, StagedManifest, StagedVector};
 use crate::options::PartitionIdentity;
 
 /// Settings that say what the directory is, not what the table is.
@@ -104,8 +105,8 @@ impl Metastore {
         let id = write_id.to_string();
         let Some(write) = self.export_write(&id)? else { return Ok(None) };
         let schemas = export_schemas(self.connection()?).map_err(self.failed("export a write"))?;
-        let schema = schemas.into_iter().find(|schema| schema.id == write.schema_id);
-        let schema = schema.ok_or_else(|| self.damaged(format!("there is no schema {}", write.schema_id)))?;
+        let schema = schemas.iter().find(|schema| schema.id == write.schema_id).cloned();
+        let mut schema = schema.ok_or_else(|| self.damaged(format!("there is no schema {}", write.schema_id)))?;
         let published_by = self
             .connection()?
             .query_row("SELECT write_id FROM versions WHERE version = ?1", params![signed(version)], |row| {
@@ -131,6 +132,14 @@ impl Metastore {
             })
             .collect::<Result<_>>()?;
         let files = self.export_files(EXPORT_STAGED, &id)?;
+        let is_earlier = |id: i64| id != write.schema_id && files.iter().any(|file| file.schema_id == id);
+        let earlier: Vec<&ManifestSchema> = schemas.iter().filter(|other| is_earlier(other.id)).collect();
+        if !earlier.is_empty() {
+            let text = serde_json::to_string(&earlier).map_err(|error| self.damaged(error.to_string()))?;
+            let mut columns = self.schema(write.schema_id)?.logical.as_ref().clone();
+            columns.metadata.insert(EARLIER_SCHEMAS.to_owned(), text);
+            schema.columns = Blob(encode_schema(&columns)?);
+        }
         Ok(Some(StagedManifest {
             format: partition::format_of(&files),
             table: identity.table.clone(),

@@ -12,10 +12,14 @@ use datafusion::common::ScalarValue;
 use crate::error::{Error, Result};
 use crate::stats::{ColumnSummary, DataSummary, has_bounds};
 
+/// The bits of an uncommitted schema's ID that tell it from others with the same committed one.
+const UNCOMMITTED_BITS: u32 = 32;
+
 /// Two schemas of one shape and the same types, which differ in the names of fields only.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct TableSchema {
-    /// Grows with every change. Only of meaning inside one partition.
+    /// Grows with every change. Only of meaning inside one partition. That of an [uncommitted](crate::write::uncommitted)
+    /// schema is negative, and contains the ID of the committed one.
     pub(crate) id: i64,
     /// What the table calls its fields.
     pub(crate) logical: SchemaRef,
@@ -30,6 +34,20 @@ impl TableSchema {
     #[cfg(test)]
     pub(crate) fn new(id: i64, schema: SchemaRef) -> Self {
         Self { id, logical: Arc::clone(&schema), stored: schema, defaults: BTreeMap::new() }
+    }
+
+    pub(crate) fn is_uncommitted(&self) -> bool {
+        self.id < 0
+    }
+
+    /// Its own ID, or that of the committed schema which it extends.
+    pub(crate) fn committed_id(&self) -> i64 {
+        if self.is_uncommitted() { (-self.id) >> UNCOMMITTED_BITS } else { self.id }
+    }
+
+    /// The ID of a schema that extends this one and is not recorded. Those that are recorded count down from it.
+    pub(crate) fn uncommitted_id(&self) -> i64 {
+        -(self.committed_id() << UNCOMMITTED_BITS)
     }
 
     /// How many columns there are.

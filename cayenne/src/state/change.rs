@@ -108,7 +108,7 @@ impl State {
         let generation = self.current.generation + 1;
         let mut change = self.change(version, generation, removed, write.files.clone(), generation, vectors);
         change.differences = differences;
-        if write.mode == WriteMode::Alter {
+        if write.mode == WriteMode::Alter || write.schema.is_uncommitted() {
             change.view = change.view.with_schema(&write.schema);
         }
         Ok(change)
@@ -311,7 +311,7 @@ impl State {
 
 impl VersionView {
     /// The same rows in other columns.
-    fn with_schema(mut self, schema: &Arc<TableSchema>) -> Self {
+    pub(crate) fn with_schema(mut self, schema: &Arc<TableSchema>) -> Self {
         let adapted = self.files.iter().cloned().map(|mut entry| {
             entry.adapt(schema);
             entry

@@ -13,8 +13,12 @@ use crate::schema::TableSchema;
 impl Staged {
     /// The write that does what `earlier` does and then this one.
     pub(crate) fn after(mut self, earlier: &Staged) -> Result<Self, Refusal> {
-        if self.schema.id != earlier.schema.id {
+        if self.schema.committed_id() != earlier.schema.committed_id() {
             return Err("the columns of the table have changed".to_owned());
+        }
+        // Only rows bring uncommitted columns along, and those of a transaction never shrink.
+        if !self.schema.is_uncommitted() {
+            self.schema = Arc::clone(&earlier.schema);
         }
         self.kept.clone_from(&earlier.kept);
         self.files.splice(0..0, earlier.files.iter().cloned());

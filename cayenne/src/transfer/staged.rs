@@ -11,6 +11,7 @@ use std::panic::catch_unwind;
 use std::sync::Arc;
 
 use ancho_macros::async_trait;
+use arrow::datatypes::Schema;
 use bytes::Bytes;
 use uuid::Uuid;
 
@@ -156,18 +157,34 @@ impl Partition {
         .await
     }
 
+    /// A schema of a manifest as this partition has it. An uncommitted one is recorded.
+    fn schema_for(&self, manifest: &StagedManifest, given: &ManifestSchema) -> Result<Arc<TableSchema>> {
+        let (inner, write) = (&self.inner, &manifest.write);
+        let damaged = |detail: String| manifest.damaged(detail);
+        let others =
+            || inner.conflict(write.id, write.base_version, "the columns of the table are others here".to_owned());
+        let mut metastore = inner.metastore.lock();
+        if given.id >= 0 {
+            return own_schema(metastore.schemas(), given).map_err(damaged)?.ok_or_else(others);
+        }
+        let (current, given) = (inner.schema(), decoded(given).map_err(damaged)?);
+        let mut columns = current.stored.fields().iter().zip(given.stored.fields().iter());
+        if given.columns() < current.columns() || columns.any(|(own, given)| own.name() != given.name()) {
+            return Err(others());
+        }
+        metastore.record_uncommitted(TableSchema { id: current.uncommitted_id(), ..given })
+    }
+
     /// What a manifest says, in the terms of this partition.
     fn staged_of(&self, manifest: &StagedManifest) -> Result<(Staged, Vec<FileRecord>)> {
         let inner = &self.inner;
         let write = &manifest.write;
         let damaged = |detail: String| manifest.damaged(detail);
-        let schema = {
-            let metastore = inner.metastore.lock();
-            own_schema(metastore.schemas(), &manifest.schema).map_err(damaged)?
-        };
-        let schema = schema.ok_or_else(|| {
-            inner.conflict(write.id, write.base_version, "the columns of the table are others here".to_owned())
-        })?;
+        let schema = self.schema_for(manifest, &manifest.schema)?;
+        let mut schemas = BTreeMap::from([(manifest.schema.id, Arc::clone(&schema))]);
+        for earlier in manifest.earlier_schemas()? {
+            schemas.insert(earlier.id, self.schema_for(manifest, &earlier)?);
+        }
         let mut deletes = Deletes::new();
         for StagedVector { file, positions, sha256 } in &manifest.deletes {
             let vector = DeletionVector::decode(&layout::file_name(*file), u64::MAX, &positions.0, &sha256.0);
@@ -190,17 +207,14 @@ impl Partition {
                 Some(StagedKeys { rule, deleted, keys: None })
             }
         };
-        let records = manifest
-            .files
-            .iter()
-            .map(|file| {
-                if file.schema_id != manifest.schema.id {
-                    return Err(damaged(format!("data file '{}' has another schema", file.name())));
-                }
-                record_of(file, &schema, write.id).map_err(damaged)
-            })
-            .collect::<Result<Vec<_>>>()?;
-        let files = data_files(inner, &records, &schema).map_err(damaged)?;
+        let (mut records, mut files) = (Vec::new(), Vec::new());
+        for file in &manifest.files {
+            let own = schemas.get(&file.schema_id);
+            let own = own.ok_or_else(|| damaged(format!("data file '{}' has another schema", file.name())))?;
+            let record = record_of(file, own, write.id).map_err(damaged)?;
+            files.extend(data_files(inner, std::slice::from_ref(&record), own).map_err(damaged)?);
+            records.push(record);
+        }
         let counts = write.key_counts.as_deref();
         let keys = counts.map(|text| parse_key_counts(text).ok_or_else(|| damaged(format!("key counts '{text}'"))));
         let summary = WriteSummary {
@@ -229,15 +243,20 @@ pub(super) fn own_schema(
     schemas: &Schemas,
     given: &ManifestSchema,
 ) -> std::result::Result<Option<Arc<TableSchema>>, String> {
-    let logical = decode_schema(&given.columns.0)?;
-    let stored = given.stored.as_ref().map_or_else(|| Ok(Arc::clone(&logical)), |stored| decode_schema(&stored.0))?;
-    let defaults = given.defaults.as_ref().map_or_else(|| Ok(BTreeMap::new()), |bytes| decode_defaults(&bytes.0))?;
+    let TableSchema { logical, stored, defaults, .. } = decoded(given)?;
     let same = |schema: &&Arc<TableSchema>| {
         schema.logical.fields() == logical.fields()
             && schema.stored.fields() == stored.fields()
             && schema.defaults == defaults
     };
     Ok(schemas.values().rev().find(same).cloned())
+}
+
+fn decoded(given: &ManifestSchema) -> std::result::Result<TableSchema, String> {
+    let logical = Arc::new(Schema::new(decode_schema(&given.columns.0)?.fields().clone()));
+    let stored = given.stored.as_ref().map_or_else(|| Ok(Arc::clone(&logical)), |stored| decode_schema(&stored.0))?;
+    let defaults = given.defaults.as_ref().map_or_else(|| Ok(BTreeMap::new()), |bytes| decode_defaults(&bytes.0))?;
+    Ok(TableSchema { id: given.id, logical, stored, defaults })
 }
 
 /// A file from elsewhere as this partition records it.

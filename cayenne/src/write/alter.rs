@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::staged_writer::already_sealed;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
+use crate::metastore::Metastore;
 use crate::options::WriteMode;
 use crate::partition::{Inner, Partition};
 use crate::schema::change::{apply, redeclare};
@@ -44,7 +45,25 @@ impl Partition {
     /// # Errors
     /// As [`alter`](Self::alter).
     pub fn check_alter(&self, change: &SchemaChange) -> Result<SchemaRef> {
-        Ok(changed(&self.inner, &[SchemaEdit::Change(change.clone())], Vec::new(), i64::MAX)?.logical)
+        let edits = [SchemaEdit::Change(change.clone())];
+        Ok(changed(&self.inner, &self.inner.schema(), &edits, Vec::new(), i64::MAX)?.logical)
+    }
+
+    /// The columns that the next change starts from: those of the current version, unless they are uncommitted.
+    ///
+    /// # Errors
+    /// Of the metastore.
+    #[doc(hidden)]
+    pub async fn committed_schema(&self) -> Result<SchemaRef> {
+        let current = self.inner.schema();
+        if !current.is_uncommitted() {
+            return Ok(Arc::clone(&current.logical));
+        }
+        let look_up = move |inner: &Arc<Inner>| -> Result<SchemaRef> {
+            let metastore = inner.metastore.lock();
+            Ok(Arc::clone(&metastore.committed_schema(&current)?.logical))
+        };
+        self.blocking("looking up the columns", look_up).await
     }
 }
 
@@ -64,9 +83,7 @@ fn stage(inner: &Arc<Inner>, write_id: Uuid, edits: &[SchemaEdit]) -> Result<()>
         let detail = format!("another change of the columns is staged as write {other}");
         return Err(inner.conflict(write_id, base_version, detail));
     }
-    let history: Vec<SchemaRef> = metastore.schemas().values().map(|schema| Arc::clone(&schema.stored)).collect();
-    let newest = metastore.schemas().keys().next_back().copied().unwrap_or(0);
-    let schema = Arc::new(changed(inner, edits, history, newest + 1)?);
+    let schema = Arc::new(next_schema(inner, &metastore, &inner.schema(), edits)?);
     inner.step(Step::Seal)?;
     let sealed_ms = inner.options.clock.now_ms();
     metastore.seal_alter(write_id, &schema, base_version, sealed_ms)?;
@@ -86,9 +103,27 @@ fn stage(inner: &Arc<Inner>, write_id: Uuid, edits: &[SchemaEdit]) -> Result<()>
     inner.step(Step::Sealed)
 }
 
-fn changed(inner: &Inner, edits: &[SchemaEdit], mut history: Vec<SchemaRef>, schema_id: i64) -> Result<TableSchema> {
+/// What edits make of the committed schema of `base`. Replicas may know other uncommitted schemas, so those decide no name.
+pub(super) fn next_schema(
+    inner: &Inner,
+    metastore: &Metastore,
+    base: &TableSchema,
+    edits: &[SchemaEdit],
+) -> Result<TableSchema> {
+    let committed = metastore.schemas().values().filter(|schema| !schema.is_uncommitted());
+    let history: Vec<SchemaRef> = committed.map(|schema| Arc::clone(&schema.stored)).collect();
+    let newest = metastore.schemas().keys().next_back().copied().unwrap_or(0);
+    changed(inner, metastore.committed_schema(base)?, edits, history, newest + 1)
+}
+
+fn changed(
+    inner: &Inner,
+    current: &TableSchema,
+    edits: &[SchemaEdit],
+    mut history: Vec<SchemaRef>,
+    schema_id: i64,
+) -> Result<TableSchema> {
     let state = inner.state.lock();
-    let current = &state.current().schema;
     let mut schema = TableSchema::clone(current);
     for edit in edits {
         let change = match edit {

@@ -8,4 +8,5 @@ pub(crate) mod replace;
 mod savepoint;
 pub(crate) mod staged_writer;
 pub(crate) mod transaction;
+pub(crate) mod uncommitted;
 mod updated_rows;

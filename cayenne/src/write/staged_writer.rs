@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
 use roaring::RoaringTreemap;
 use uuid::Uuid;
@@ -13,6 +14,7 @@ use uuid::Uuid;
 use self::updates::Updates;
 use super::publish::key_is_there;
 use super::transaction::{EARLIER_GONE, TransactionPart, TransactionSummary};
+use super::uncommitted::extended;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::file::data_file::DataFile;
@@ -26,6 +28,7 @@ use crate::metastore::{Committed, NewWrite};
 use crate::options::{WriteMode, WriteOptions};
 use crate::partition::keyed::{CommitGuard, Keyed};
 use crate::partition::{Inner, Partition};
+use crate::schema::{SchemaEdit, TableSchema};
 use crate::state::records::WriteRecord;
 use crate::state::{Deletes, Staged, StagedKeys, State};
 use crate::stats::WriteSummary;
@@ -166,6 +169,24 @@ impl StagedWriter {
     /// The id of the write.
     pub fn write_id(&self) -> Uuid {
         self.write_id
+    }
+
+    /// Says, before the first row or update, that rows come in the uncommitted columns that these edits lead to. Returns
+    /// those columns.
+    ///
+    /// # Errors
+    /// [`Error::SchemaChangeRefused`], and those of the metastore.
+    #[doc(hidden)]
+    pub async fn use_uncommitted_columns(&mut self, edits: Vec<SchemaEdit>) -> Result<SchemaRef> {
+        let base = self.files.shared_schema();
+        let record = move |inner: &Arc<Inner>| -> Result<Arc<TableSchema>> {
+            let mut metastore = inner.metastore.lock();
+            let schema = extended(inner, &metastore, &base, &edits)?;
+            metastore.record_uncommitted(schema)
+        };
+        let schema = self.partition.blocking("recording uncommitted columns", record).await?;
+        self.files.set_schema(Arc::clone(&schema));
+        Ok(Arc::clone(&schema.logical))
     }
 
     /// Takes in rows. Columns must have the partition's names and types, in its order.
@@ -546,7 +567,7 @@ pub(crate) fn seal(
 
 /// Rows of an older schema are not taken in any more, and none that a change of columns on its way could not show.
 fn check_schema_changes(state: &State, files: &FinishedFiles) -> std::result::Result<(), String> {
-    if files.schema.id != state.current().schema.id {
+    if files.schema.committed_id() != state.current().schema.id {
         return Err("the columns of the table have changed".to_owned());
     }
     for change in state.staged().values().filter(|write| write.mode == WriteMode::Alter) {

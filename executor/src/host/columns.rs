@@ -6,10 +6,9 @@ use super::Assignment;
 
 /// Metadata follows the changes of columns. A partition without a version takes no part in those, so it must have the
 /// table's: partitions are only scanned together if they agree on it.
-pub(super) fn same_columns(partition: &Partition, assignment: &Assignment) -> bool {
-    let stored = partition.schema();
+pub(super) fn same_columns(partition: &Partition, stored: &SchemaRef, assignment: &Assignment) -> bool {
     let mut pairs = stored.fields().iter().zip(assignment.schema.fields());
-    same(&stored, &assignment.schema) && (partition.version() > 0 || pairs.all(|(a, b)| a.metadata() == b.metadata()))
+    same(stored, &assignment.schema) && (partition.version() > 0 || pairs.all(|(a, b)| a.metadata() == b.metadata()))
 }
 
 fn same(stored: &SchemaRef, assigned: &SchemaRef) -> bool {

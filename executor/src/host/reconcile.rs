@@ -236,7 +236,10 @@ impl PartitionHost {
             return Err(self.replace_from_store(slot, &assignment, damage).await);
         }
         let place = assignment.place();
-        if slot.committed() == 0 && partition.version() == 0 && !same_columns(&partition, &assignment) {
+        if slot.committed() == 0
+            && partition.version() == 0
+            && !same_columns(&partition, &partition.schema(), &assignment)
+        {
             // Without a row there is nothing to change. What may be staged here has the old columns and is never committed.
             self.leave_alone(&partition).await;
             partition.retire();
@@ -262,7 +265,9 @@ impl PartitionHost {
                 )));
             }
         }
-        if !same_columns(&partition, &assignment) {
+        // A transaction's rows may be published before the assignment comes that commits their columns.
+        let columns = partition.committed_schema().await.map_err(|e| from_storage("reading the columns", e))?;
+        if !same_columns(&partition, &columns, &assignment) {
             return Err(Error::corrupt(format!(
                 "{place}: the columns on disk differ from the table's; restore the partition from a snapshot"
             )));

@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    alter::uncommitted,
     error::{Error, Result},
     ids::PartitionId,
     plan::{
@@ -28,7 +29,7 @@ use super::{
 };
 use crate::{
     metric,
-    storage::{failure_as, from_storage},
+    storage::{edits, failure_as, from_storage},
 };
 
 #[async_trait]
@@ -119,8 +120,14 @@ impl PartitionHost {
         metrics::counter!(metric::SCANS).increment(1);
         self.load_for_scan(&request.partitions).await?;
         let mut pins = Vec::with_capacity(request.partitions.len());
+        let change = uncommitted::change(&request.schema)?;
         for wanted in &request.partitions {
-            let pin = self.pin(wanted).await.map_err(|e| self.excuse(e))?;
+            let mut pin = self.pin(wanted).await.map_err(|e| self.excuse(e))?;
+            if let Some(change) = &change {
+                let failed = |e| from_storage(&format!("reading table {}", request.table), e);
+                let edits = edits(pin.schema(), change).map_err(failed)?;
+                pin = Box::pin(pin.with_uncommitted_columns(edits)).await.map_err(failed)?;
+            }
             check_columns(request, &pin)?;
             pins.push((wanted.partition, pin));
         }

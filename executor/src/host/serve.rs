@@ -138,7 +138,7 @@ impl PartitionHost {
             }
             // The changes among the commits of the assignment may not be made yet.
             self.reach(&slot, assignment.version, None).await?;
-            if !same_columns(&stored, &assignment) {
+            if !same_columns(&stored, &stored.schema(), &assignment) {
                 return Err(others());
             }
         }

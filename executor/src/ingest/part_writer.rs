@@ -3,7 +3,10 @@ mod updates;
 
 use std::sync::Arc;
 
-use ancho_common::error::{Condition, Error, Result};
+use ancho_common::{
+    alter::uncommitted,
+    error::{Condition, Error, Result},
+};
 use arrow::{array::RecordBatch, compute::concat_batches, datatypes::SchemaRef};
 use cayenne::{Partition, StagedWriter, TransactionPart, TransactionSummary, WriteSummary};
 use tokio::sync::Semaphore;
@@ -13,7 +16,7 @@ use super::{
     open_write::WriteForm,
     runs::{Runs, ZONE_ROWS},
 };
-use crate::storage::from_storage;
+use crate::storage::{edits, from_storage};
 
 /// An open file is given to a waiting part at the latest when so many bytes went into it.
 const FAIR_FILE_BYTES: usize = 64 << 20;
@@ -35,6 +38,8 @@ pub(super) struct PartWriter {
     columns: u32,
     partition: Partition,
     schema: SchemaRef,
+    /// The first rows or updates have come, which decide on `schema`.
+    has_begun: bool,
     held: Runs,
     held_bytes: Buffered,
     /// There exactly while a file is open.
@@ -87,6 +92,7 @@ impl PartWriter {
             columns: counted_columns(&partition.schema(), form.options.compression),
             partition: partition.clone(),
             schema: partition.schema(),
+            has_begun: false,
             held: Runs::default(),
             held_bytes: Buffered::none(encoders),
             permit: None,
@@ -106,8 +112,21 @@ impl PartWriter {
         self.permit.is_some()
     }
 
+    /// Goes over to the uncommitted columns of a transaction, if its rows are marked with some.
+    async fn follow_columns(&mut self, batch: &mut RecordBatch) -> Result<()> {
+        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        let change = if is_first { uncommitted::change(batch.schema_ref())? } else { None };
+        uncommitted::unmark_rows(batch);
+        let Some(change) = change else { return Ok(()) };
+        let edits = edits(Arc::clone(&self.schema), &change).map_err(|e| fault(&self.partition, &self.doing, e))?;
+        let schema = Box::pin(self.writer.use_uncommitted_columns(edits)).await;
+        self.schema = schema.map_err(|e| fault(&self.partition, &self.doing, e))?;
+        Ok(())
+    }
+
     /// Takes in a sender's rows of about `bytes`. May wait for a file to be opened.
-    pub(super) async fn take_in(&mut self, sender: &str, batch: RecordBatch, bytes: usize) -> Result<()> {
+    pub(super) async fn take_in(&mut self, sender: &str, mut batch: RecordBatch, bytes: usize) -> Result<()> {
+        self.follow_columns(&mut batch).await?;
         // Rows have the columns of the table as the sender knows it, which may be older or newer than what is here.
         if !same_types(&batch, &self.schema) {
             return Err(self.other_columns());

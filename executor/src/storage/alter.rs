@@ -11,7 +11,13 @@ use cayenne::{Partition, RowOrder, SchemaChange, SchemaEdit, Tuning};
 pub(crate) async fn alter(partition: &Partition, write: WriteId, change: &ColumnChange) -> cayenne::Result<()> {
     // The order of rows comes with the parameters, after all changes. A former one must not stand in the way.
     partition.tune(Tuning { row_order: RowOrder::Arrival, ..partition.tuning().as_ref().clone() })?;
-    let (mut schema, mut edits) = (partition.schema(), Vec::new());
+    let edits = edits(partition.committed_schema().await?, change)?;
+    partition.alter_all(write.0, edits).await
+}
+
+/// A change of these columns as the storage engine takes it.
+pub(crate) fn edits(mut schema: SchemaRef, change: &ColumnChange) -> cayenne::Result<Vec<SchemaEdit>> {
+    let mut edits = Vec::new();
     for part in change.parts() {
         let refused = |error: Error| cayenne::Error::SchemaChangeRefused {
             column: part.name().to_owned(),
@@ -34,7 +40,7 @@ pub(crate) async fn alter(partition: &Partition, write: WriteId, change: &Column
         // Only the next part needs it. Whether a change is possible is for the storage engine to say.
         schema = part.apply(&schema).unwrap_or(schema);
     }
-    partition.alter_all(write.0, edits).await
+    Ok(edits)
 }
 
 /// A change as the storage engine takes it, of a partition with these columns, without its initial value.

@@ -6,7 +6,7 @@ mod error;
 #[cfg(test)]
 pub(crate) use self::alter::schema_change;
 pub(crate) use self::{
-    alter::alter,
+    alter::{alter, edits},
     effect::Effect,
     error::{failure, failure_as, from_storage, out_of_descriptors},
 };

@@ -8,6 +8,7 @@ use std::{
 };
 
 use ancho_common::{
+    alter::{ColumnChange, uncommitted, visible},
     error::{Error, Result},
     functions::row_filter,
     ids::{PartitionId, TableId},
@@ -127,27 +128,6 @@ impl ReadSet {
         self
     }
 
-    /// Whether a table was read.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has(&self, table: TableId) -> bool {
-        self.tables.lock().keys().any(|(read, _)| *read == table)
-    }
-
-    /// Moves the reads of a table on to a version that has the same rows, and further columns behind the others.
-    ///
-    /// # Errors
-    /// As [`TableReads::advance`].
-    #[doc(hidden)]
-    pub fn follow_added_columns(&self, now: &Arc<Table>, partitioner: &Partitioner) -> Result<()> {
-        let (mut tables, before) = (self.tables.lock(), (now.id, now.version.saturating_sub(1)));
-        let Some(mut reads) = tables.get(&before).cloned() else { return Ok(()) };
-        reads.advance(now, partitioner)?;
-        tables.remove(&before);
-        tables.insert((now.id, now.version), reads);
-        Ok(())
-    }
-
     /// Counts all rows and columns of a table as read.
     #[doc(hidden)]
     pub fn record_all(&self, table: &Arc<Table>) {
@@ -167,14 +147,15 @@ impl ReadSet {
             columns: BTreeSet::new(),
             filters: Some(Vec::new()),
         });
-        reads.add(scan);
+        reads.add(scan, &uncommitted::parts(&table.schema.0));
     }
 }
 
 impl TableReads {
-    fn add(&mut self, scan: &Scan<'_>) {
+    /// Owners validate the reads in the committed columns, so those that the transaction has `changed` narrow none.
+    fn add(&mut self, scan: &Scan<'_>, changed: &[ColumnChange]) {
         let schema = &self.table.schema.0;
-        let count = schema.fields().len();
+        let count = if uncommitted::is_marked(schema) { visible(schema).fields().len() } else { schema.fields().len() };
         self.partitions.extend(scan.partitions.iter().map(|partition| partition.id));
         match scan.projection {
             // Row IDs are left out: a row that the transaction deletes is checked by its ID anyway.
@@ -183,11 +164,13 @@ impl TableReads {
         }
         // With them, rows that are the same for all scans together are the same for each.
         let filtered = scan.filters.iter().flat_map(Expr::column_refs);
-        self.columns.extend(filtered.filter_map(|column| schema.index_of(&column.name).ok()));
+        self.columns.extend(filtered.filter_map(|column| schema.index_of(&column.name).ok().filter(|at| *at < count)));
 
         let Some(known) = &mut self.filters else { return };
         let portable = scan.filters.iter().filter(|filter| row_filter::is_portable(filter, scan.is_in_utc));
-        let filters: Vec<Expr> = portable.cloned().collect();
+        let uses = |filter: &Expr, name: &str| filter.column_refs().iter().any(|column| column.name == name);
+        let committed = portable.filter(|filter| !changed.iter().any(|part| uses(filter, part.name())));
+        let filters: Vec<Expr> = committed.cloned().collect();
         if known.contains(&filters) {
             return;
         }

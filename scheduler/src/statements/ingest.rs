@@ -72,7 +72,7 @@ impl StatementContext {
 
     async fn append_rows(&self, name: &TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
         let layout = TableLayout::read(ingest.rows.schema().metadata())?;
-        self.prepare_for_rows(name, caller).await?;
+        self.prepare_for_rows(name).await?;
         let ready = self.attempts(|state, attempt| async move {
             let table = writable(&state, name)?;
             Ok((state, table, Box::new(attempt)))

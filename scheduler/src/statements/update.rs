@@ -190,7 +190,7 @@ impl StatementContext {
     }
 
     async fn insert(&self, statement: &DfStatement, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
-        self.prepare_for_insert(statement, caller).await?;
+        self.prepare_for_insert(statement).await?;
         self.statement_attempts(caller, |state, attempt| async move {
             let write =
                 caller.unless_gone(dml::insert::plan(&attempt, &state, statement, parameters, true).boxed()).await?;
@@ -211,10 +211,7 @@ impl StatementContext {
         caller: &Caller,
     ) -> Result<u64> {
         Box::pin(self.catch_up_with_source(&change.table()?, caller)).await?;
-        // A later part of the statement could otherwise copy the table under the row IDs of this one.
-        if !change.only_deletes() || self.held.is_some() {
-            self.prepare_for_rows(&change.table()?, caller).await?;
-        }
+        self.prepare_for_rows(&change.table()?).await?;
         let has_lost = &AtomicBool::new(false);
         self.statement_attempts(caller, |state, attempt| async move {
             let table = writable(&state, &change.table()?)?;

@@ -1,4 +1,4 @@
-//! Rows for a table that their transaction has altered. They are written in the stored columns, under the new constraints.
+//! Rows for a table that their transaction has altered. They are written in the columns of its draft, under the new constraints.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
@@ -55,14 +55,14 @@ impl<'a> Translation<'a> {
     /// `None` unless the transaction that sees `state` has altered the table.
     pub(crate) fn of(state: &ClusterState, altered: &'a Table, form: WriteForm) -> Result<Option<Box<Self>>> {
         let Some(draft) = state.draft(altered.id) else { return Ok(None) };
-        let mut stored = draft.stored(altered);
+        let mut stored = draft.staged(altered);
         let (mut positions, mut names) = (vec![None; stored.schema.0.fields().len()], Names::new());
         if form == WriteForm::Deletes {
             // Deleting rows violates no constraint.
             stored.params.remove(CONSTRAINTS);
             return Ok(Some(Box::new(Self { altered, stored, positions, names })));
         }
-        if draft.lacking(altered).is_none_or(|lacking| !lacking.is_empty()) {
+        if !draft.holds_rows(altered) {
             return Err(Error::internal(format!(
                 "table {} was not prepared for rows in its new columns",
                 altered.name

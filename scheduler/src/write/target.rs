@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    alter::uncommitted,
     calendar::precision::Precision,
     dialect::Declared,
     error::{Error, Result},
@@ -205,7 +206,7 @@ pub(super) fn narrowed(target: &WriteTarget, input: &LogicalPlan) -> Result<Opti
             false => target.schema.field_with_name(field.name())?.clone(),
         });
     }
-    let schema = Arc::new(Schema::new(fields));
+    let schema = uncommitted::marked_like(Arc::new(Schema::new(fields)), &target.schema);
     Ok(Some(Arc::new(WriteTarget { schema, partition_spec: PartitionSpec::default(), ..target.clone() })))
 }
 

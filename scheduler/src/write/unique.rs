@@ -6,6 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
+    alter::uncommitted,
     compute::workload::Workload,
     error::{Error, Result},
     ids::PartitionId,
@@ -14,7 +15,7 @@ use ancho_common::{
     release::ClusterVersion,
     spec::settings::keeps_repeats,
 };
-use ancho_control::state::{ClusterState, CommittedPart, Constraint, Partition, StagedPart, Table};
+use ancho_control::state::{ClusterState, ColumnSummary, CommittedPart, Constraint, Partition, StagedPart, Table};
 use ancho_planner::distribute::topology::StagedWrites;
 use arrow::datatypes::Schema;
 
@@ -51,12 +52,15 @@ pub(crate) struct WrittenKeys {
     pub(super) scope: Scope,
     /// The table's version that the statements were verified on.
     version: u64,
+    /// How many uncommitted changes the columns of `rows` have.
+    changes: usize,
     pub(super) rows: KeyList,
 }
 
 impl WrittenKeys {
     pub(super) fn new(table: &Table, scope: Scope, constraints: Vec<(String, Vec<String>)>) -> Self {
-        Self { constraints, scope, version: table.version, rows: KeyList::default() }
+        let changes = uncommitted::parts(&table.schema.0).len();
+        Self { constraints, scope, version: table.version, changes, rows: KeyList::default() }
     }
 
     /// The positions of the unique columns.
@@ -70,7 +74,7 @@ impl WrittenKeys {
         if later.scope == Scope::WholeTable {
             self.scope = later.scope;
         }
-        if later.constraints == self.constraints {
+        if later.constraints == self.constraints && later.changes == self.changes {
             self.rows.append(later.rows);
         } else {
             // The transaction has altered the table, so the lists have other columns.
@@ -158,7 +162,15 @@ impl Writer {
                 staged.insert(partition_at(table, route.partition, route.epoch)?.id, target.write_id);
             }
         }
-        self.find_duplicates(table, staged, keys).await
+        // The last of a transaction's uncommitted schemas holds the rows of all.
+        let schemas = writes.iter().map(|(target, _)| &target.schema).filter(|schema| uncommitted::is_marked(schema));
+        let Some(schema) = schemas.max_by_key(|schema| uncommitted::parts(schema).len()) else {
+            return self.find_duplicates(table, staged, keys).await;
+        };
+        let mut table = Box::new(table.clone());
+        table.schema.0 = Arc::clone(schema);
+        table.columns = vec![ColumnSummary::default(); schema.fields().len()];
+        self.find_duplicates(&table, staged, keys).await
     }
 
     async fn find_duplicates(&self, table: &Table, staged: StagedWrites, keys: &WrittenKeys) -> Result<()> {
@@ -168,13 +180,14 @@ impl Writer {
         let staged = Arc::new(staged);
         // Other commits may be queued behind this one.
         let workload = Workload { is_awaited: true, ..Workload::default() };
+        let has_their_types = keys.changes == uncommitted::parts(&table.schema.0).len();
         for (name, columns) in &keys.constraints {
             let filter = match &keys.rows {
-                KeyList::Listed(rows) => match matching(columns, rows)? {
+                KeyList::Listed(rows) if has_their_types => match matching(columns, rows)? {
                     None => continue,
                     filter => filter,
                 },
-                KeyList::TooMany => None,
+                KeyList::Listed(_) | KeyList::TooMany => None,
             };
             let is_anywhere = keys.scope == Scope::WholeTable && !decide_partition(columns, &partitioner);
             let searched = if is_anywhere { Arc::new(table.clone()) } else { Arc::clone(&written) };

@@ -4,6 +4,8 @@
 //! can apply every change that is accepted here.
 mod added;
 mod list;
+#[doc(hidden)]
+pub mod uncommitted;
 
 use std::sync::Arc;
 
@@ -20,7 +22,7 @@ use crate::{
 };
 
 #[doc(hidden)]
-pub use added::{is_working_name, visible, without_initial_value, working_name};
+pub use added::{is_working_name, numbered_working_name, visible, without_initial_value, working_name};
 
 /// One change of one column.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

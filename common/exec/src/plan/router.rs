@@ -14,6 +14,7 @@ use std::{
 };
 
 use ancho_core::{
+    alter::uncommitted,
     compute::{refresh, task},
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
@@ -487,7 +488,10 @@ impl RowRouter {
     }
 
     async fn flush(&mut self, partition: PartitionId, content: Content) -> Result<()> {
-        let Some(held) = self.held.remove(&(partition, content)) else { return Ok(()) };
+        let Some(mut held) = self.held.remove(&(partition, content)) else { return Ok(()) };
+        if let Some(first) = held.batches.first_mut().filter(|_| content != Content::Deletes) {
+            uncommitted::mark_rows(first, &self.target.schema);
+        }
         self.is_large |= self.held_bytes >= SMALL_WRITE_BYTES || held.rows >= FLUSH_ROWS;
         self.held_bytes = self.held_bytes.saturating_sub(held.bytes);
         let Some(sent) = self.sent.get_mut(&partition) else {

@@ -17,7 +17,7 @@ use std::{
     task::Poll,
 };
 
-use ancho_core::{error::Error, ids::TableId, row_ids, tree::Tree};
+use ancho_core::{alter::uncommitted::unmarked, error::Error, ids::TableId, row_ids, tree::Tree};
 use ancho_semantics::{
     dialect::floats,
     exact::decimal_kernels::with_interval_kernels,
@@ -210,7 +210,7 @@ impl CayenneScanExec {
         streams: usize,
     ) -> Result<Self> {
         let projection = projection.unwrap_or_else(|| (0..source.schema.fields().len()).collect());
-        let schema = Arc::new(source.schema.project(&projection)?);
+        let schema = unmarked(Arc::new(source.schema.project(&projection)?));
         let streams = streams.max(2);
         Ok(Self {
             properties: properties(schema, streams, None),
@@ -390,7 +390,7 @@ impl CayenneScanExec {
             columns.iter().map(|c| self.projection.get(*c).copied()).collect::<Option<Vec<usize>>>().ok_or_else(
                 || DataFusionError::Internal(format!("a column past those of table {}", self.source.table)),
             )?;
-        let schema = Arc::new(self.source.schema.project(&projection)?);
+        let schema = unmarked(Arc::new(self.source.schema.project(&projection)?));
         Ok(Self { properties: properties(schema, self.streams, None), projection, ..self.clone() })
     }
 

@@ -8,6 +8,7 @@ use crate::storage::failure;
 impl PartWriter {
     /// Takes in a batch of this form, which ends with the IDs of its rows.
     pub(in crate::ingest) async fn update(&mut self, form: UpdateForm, mut batch: RecordBatch) -> Result<()> {
+        self.follow_columns(&mut batch).await?;
         let may_carry = form.take_marker(&mut batch);
         let is_known = batch.schema_ref().fields()[..form.assigned()].iter().all(|given| {
             let own = self.schema.fields().find(given.name());

@@ -97,6 +97,37 @@ fn the_promise_covers_former_rows_and_is_not_made_without_the_store() {
     });
 }
 
+#[test]
+fn rows_of_a_transaction_that_changed_columns_come_back() {
+    run(async {
+        const MIGRATION: &str = "BEGIN; INSERT INTO t (k, v) VALUES (-1, 1); ALTER TABLE t ADD c INT DEFAULT 1; \
+                                 UPDATE t SET c = 2 WHERE k < 9; ALTER TABLE t ALTER v TYPE BIGINT; \
+                                 INSERT INTO t (k, v, c) VALUES (-2, 5000000000, 0), (-3, 5000000000, 0)";
+        let _turn = turns::shared().await?;
+        let mut cluster = cluster_of(1).partition_wait(Duration::from_secs(15)).start().await?;
+        let (client, store) = (cluster.client(0)?, tempfile::tempdir()?);
+        let options = format!("durability = 'object_store', snapshots_location = 'file://{}'", store.path().display());
+        for sql in [
+            "SET dialect = 'postgresql'",
+            &format!("CREATE TABLE t (k INT PRIMARY KEY, v INT, w INT) WITH ({options}) PARTITION BY (bucket(2, k))"),
+            "INSERT INTO t SELECT k, 0, 0 FROM generate_series(0, 99) s (k)",
+            // Only the owner knows the columns of this one, which must not change how the replay names later ones.
+            &format!("{MIGRATION}; ROLLBACK"),
+            &format!("{MIGRATION}; COMMIT"),
+            "ALTER TABLE t DROP w",
+            "ALTER TABLE t ADD w INT",
+            "UPDATE t SET w = 7 WHERE k = 50",
+        ] {
+            client.update(sql).await?;
+        }
+        lose(&mut cluster, 0)?;
+        cluster.start_executor(0)?;
+        let sums = client.query("SELECT concat_ws(' ', count(*), sum(v), sum(c), sum(w)) FROM t").await?;
+        ensure!(first_column(&sums)? == ["103 10000000001 111 7"], "{sums:?}");
+        cluster.stop().await
+    });
+}
+
 mod full {
     use super::*;
 

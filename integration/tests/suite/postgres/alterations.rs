@@ -86,9 +86,50 @@ fn columns_change_as_one_version_and_no_file_is_rewritten() {
 }
 
 #[test]
+fn writes_between_changes_of_columns_rewrite_no_file() {
+    run(async {
+        const CREATE: &str = "CREATE TABLE t AS SELECT k, k AS a, 'v'::varchar(2) AS v, md5(k::text) AS b \
+                              FROM generate_series(1, 50000) s (k)";
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let one = &connect(&cluster.postgres_url()).await?;
+        rows(one, CREATE).await?;
+        rows(one, "CREATE TABLE u (k INT NOT NULL, b TEXT NOT NULL); INSERT INTO u SELECT k, b FROM t").await?;
+        let (files, version) = (data_files(cluster.dir()), rows(one, VERSION).await?.concat().parse::<u64>()?);
+        ensure!(!files.is_empty());
+        for migration in [
+            "UPDATE t SET a = 0 WHERE k = 1; ALTER TABLE t ADD c INT DEFAULT 1; UPDATE t SET c = 3 WHERE k < 3",
+            "ALTER TABLE t ALTER a TYPE BIGINT; INSERT INTO t (k, a) VALUES (0, 5000000000)",
+            "ALTER TABLE t ALTER v TYPE VARCHAR(9); UPDATE t SET v = 'longer' WHERE k = 3",
+            "ALTER TABLE t ALTER v TYPE TEXT; UPDATE t SET v = 'longer than nine' WHERE k = 4",
+            "SAVEPOINT s; ALTER TABLE t ALTER c TYPE BIGINT; UPDATE t SET c = 5000000000 WHERE k = 5; ROLLBACK TO s",
+            "ALTER TABLE u ALTER b DROP NOT NULL; INSERT INTO u VALUES (0, NULL)",
+        ] {
+            check(&[(one, &format!("BEGIN; {migration}; COMMIT"), "")]).await?;
+            // The few written rows may have been merged into a file of their own.
+            let now = data_files(cluster.dir());
+            let new_bytes: u64 = now.difference(&files).flat_map(fs::metadata).map(|file| file.len()).sum();
+            ensure!(now.is_superset(&files) && new_bytes < 64 << 10, "{migration}: {new_bytes} new bytes");
+        }
+        let past = |later: u64| format!("SELECT min(a) FROM t FOR VERSION AS OF {}", version + later);
+        check(&[
+            (one, "SELECT count(*), max(a), sum(c), max(length(v)) FROM t", "50001|5000000000|50005|16"),
+            (one, "SELECT count(*), count(b) FROM u", "50001|50000"),
+            // The rows of the first migration appear together with its column.
+            (one, &past(1), "1"),
+            (one, &past(2), "0"),
+        ])
+        .await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn other_sessions_see_no_uncommitted_column_and_lose_no_row() {
     run(async {
         const ADD: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; ALTER TABLE t ADD c INT NOT NULL DEFAULT 7, ADD d INT";
+        const WIDEN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; ALTER TABLE t ALTER w TYPE BIGINT; \
+                             INSERT INTO t VALUES (0, -5000000000)";
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().start().await?;
         let (one, other) = (&connect(&cluster.postgres_url()).await?, &connect(&cluster.postgres_url()).await?);
@@ -128,8 +169,17 @@ fn other_sessions_see_no_uncommitted_column_and_lose_no_row() {
             (other, "COMMIT", "!40001"),
             (one, &format!("{ADD}; SELECT count(*) FROM t"), "7"),
             (other, "INSERT INTO t VALUES (8, 8)", ""),
-            (one, "UPDATE t SET d = 1", "!40001"),
+            (one, "UPDATE t SET d = 1", ""),
             (one, "ROLLBACK; SELECT * FROM t ORDER BY k", "1|NULL 2|2 3|10 4|11 5|11 6|6 7|7 8|8"),
+            // Others are held to the committed type, and their transactions outlast a rollback.
+            (one, WIDEN, ""),
+            (other, "INSERT INTO t VALUES (9, 5000000000)", "!22003"),
+            (other, "BEGIN; INSERT INTO t VALUES (9, 9); SELECT DISTINCT pg_typeof(w)::text FROM t", "integer"),
+            (one, "ROLLBACK", ""),
+            (other, "COMMIT", ""),
+            (one, WIDEN, ""),
+            (other, "INSERT INTO t VALUES (10, 10)", ""),
+            (one, "COMMIT; SELECT * FROM t WHERE k NOT BETWEEN 1 AND 8 ORDER BY k", "0|-5000000000 9|9 10|10"),
         ])
         .await?;
         cluster.stop().await
@@ -165,10 +215,12 @@ fn a_statement_with_several_changes_is_not_starved_by_a_writer() {
     });
 }
 
-/// It defers a change, adds working columns, verifies a constraint and copies the table.
-const MIGRATION: [&str; 7] = [
+/// It defers changes, writes uncommitted columns, verifies a constraint and copies the table.
+const MIGRATION: [&str; 9] = [
     "ALTER TABLE t ADD c INT DEFAULT 5",
     "UPDATE t SET c = v + 1 WHERE k > 1",
+    "ALTER TABLE t ALTER v TYPE BIGINT",
+    "UPDATE t SET v = v + 5000000000 WHERE k < 3",
     "ALTER TABLE t RENAME v TO w",
     "ALTER TABLE t ADD UNIQUE (c)",
     "ALTER TABLE t ALTER w TYPE TEXT USING 'w' || w",
@@ -221,7 +273,6 @@ async fn interrupt(cluster: &mut Processes, victim: Victim, steps: usize, length
     let client = &session(cluster).await?;
     let found = contents(client).await?;
     ensure!(found == new || (found == OLD && !is_committed), "{victim:?} after {steps} steps: {found}");
-    // A working column would make this fail.
     wait_until("a table that takes a new column", Duration::from_secs(60), || async move {
         let added = client.update("BEGIN; ALTER TABLE t ADD z INT; UPDATE t SET z = 1; COMMIT").await;
         Ok(added.ok())
@@ -243,7 +294,7 @@ async fn interrupt_all(cases: Vec<(Victim, usize, usize)>) -> Result<()> {
 
 #[test]
 fn a_kill_leaves_the_old_table_or_the_new_one() {
-    run(interrupt_all(vec![(Victim::Scheduler, 2, MIGRATION.len()), (Victim::Executor, 4, 4)]));
+    run(interrupt_all(vec![(Victim::Scheduler, 2, MIGRATION.len()), (Victim::Executor, 6, 6)]));
 }
 
 mod full {

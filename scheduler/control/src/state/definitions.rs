@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AnyCommand, ClusterState, Command, CommentTarget, ForeignKey, NewTable, ObjectChange, Outcome, Table, TableName,
-    TransactionPart, ViewRead, WriteRequest, WrittenRecord, apply::Applied, drafts::Extension,
+    TransactionPart, ViewRead, WriteRequest, WrittenRecord, apply::Applied,
 };
 
 /// How the schemas of uncommitted tables begin: of permanent and of temporary ones.
@@ -36,10 +36,8 @@ pub enum Step {
     Apply(Box<AnyCommand>),
     /// A command that changes the columns, constraints or options of a table, in its [draft](super::drafts).
     Alter { table: TableId, command: Box<AnyCommand> },
-    /// Hides the working columns of the transaction. Such steps come first.
-    Extended(Extension),
-    /// From here on, working columns hold the values of added ones. `columns` has the working name of each.
-    UseWorkingColumns { table: TableId, columns: BTreeMap<String, String> },
+    /// From here on, rows are staged in columns that hold those of the table's draft.
+    StageColumns { table: TableId },
 }
 
 /// The tables and views that steps drop, rename or replace, as they were before.
@@ -102,7 +100,7 @@ impl Step {
     #[must_use]
     pub fn may_name_column(&self, column: &str) -> bool {
         match self {
-            Self::Create { .. } | Self::Alter { .. } | Self::Extended(_) | Self::UseWorkingColumns { .. } => false,
+            Self::Create { .. } | Self::Alter { .. } | Self::StageColumns { .. } => false,
             Self::Rebuild { .. } | Self::Swap(_) => true,
             Self::ForeignKey { key, .. } => {
                 key.as_ref().is_some_and(|key| key.columns.iter().chain(&key.referenced).any(|name| name == column))
@@ -121,7 +119,7 @@ impl Definitions {
         // No wildcard: the author of a new step has to decide.
         let since = |step: &Step| match step {
             Step::Create { .. } | Step::Rebuild { .. } | Step::ForeignKey { .. } => ClusterVersion::V3,
-            Step::Swap(_) | Step::Extended(_) | Step::UseWorkingColumns { .. } => ClusterVersion::V4,
+            Step::Swap(_) | Step::StageColumns { .. } => ClusterVersion::V4,
             Step::Alter { command, .. } => command.since().max(ClusterVersion::V4),
             Step::Apply(command) => command.since(),
         };
@@ -220,8 +218,7 @@ impl ClusterState {
             Step::ForeignKey { table, name, key } => self.set_foreign_key(table, name, key),
             Step::Apply(command) => self.execute_any(*command, now_ms).map(drop),
             Step::Alter { table, command } => self.alter_draft(table, *command, now_ms),
-            Step::Extended(extension) => self.hide_extension(extension, now_ms),
-            Step::UseWorkingColumns { table, columns } => self.use_working_columns(table, columns, now_ms),
+            Step::StageColumns { table } => self.stage_columns(table, now_ms),
         }
     }
 
@@ -242,12 +239,13 @@ impl ClusterState {
     pub(super) fn commit_definitions(
         &mut self,
         definitions: &Definitions,
-        parts: Vec<TransactionPart>,
+        mut parts: Vec<TransactionPart>,
         request: WriteRequest,
         now_ms: u64,
     ) -> Applied {
         let known = self.written.repeated(&request.id, request.statement)?.map(|record| record.rows);
         let mut next = self.clone();
+        let uncommitted = self.split_uncommitted(&definitions.steps, &mut parts);
         let outcome = match (known, parts.is_empty()) {
             (Some(rows), true) => return Ok(Outcome::Repeated { rows }),
             (_, false) => next.end_transaction(parts, Some(request), now_ms)?,
@@ -275,6 +273,7 @@ impl ClusterState {
                 "concurrent DDL came first ({why}); nothing was changed, run the transaction again"
             ))
         };
+        next.note_uncommitted(uncommitted, now_ms)?;
         let mut next = next.after_steps(&definitions.steps, now_ms).map_err(|error| conflict(&error.message))?;
         if Displaced::between(self, &next) != definitions.displaced {
             return Err(conflict("a name stands for another table or view now"));

@@ -3,33 +3,28 @@
 //! While steps are applied, such a table has its new definition but keeps its partitions, versions and statistics. Its draft
 //! has the stored definition, and says where each column's values are. The commit turns all changes of its columns into one
 //! version. No draft outlasts a command, so only the states that a transaction sees have any.
+//!
+//! Rows that the stored columns cannot hold are staged in [`uncommitted`] ones: the stored columns in their new types, followed by
+//! the added ones under working names. The commit adds them under these names, so that staged files keep their values.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_core::{
-    alter::ColumnChange,
+    alter::{ColumnChange, numbered_working_name, uncommitted},
+    calendar::infinity,
     error::{Error, Result},
     ids::{TableId, WriteId},
 };
 use arrow::datatypes::{Field, FieldRef, Schema as Columns, SchemaRef};
-use serde::{Deserialize, Serialize};
 
-use super::{AnyCommand, ClusterState, Schema, Table};
-
-/// Working columns that a transaction has added to a stored table, to write columns that are not committed yet.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Extension {
-    pub table: TableId,
-    pub columns: Vec<String>,
-    /// The entries that added them. Each raised both versions of the definition, which the steps have not seen.
-    pub entries: u64,
-    /// The ID of the change that renames or drops them.
-    pub write_id: WriteId,
-}
+use super::{
+    AnyCommand, ClusterState, ColumnSummary, Schema, StagedPart, Table, TransactionPart, definitions::Step,
+    statistics::Statistics, writes::merged_columns,
+};
 
 /// Where the values of a column are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Origin {
-    /// A position in the stored columns.
+    /// A position in the columns that rows are staged in.
     Stored(usize),
     /// The position of the change that adds it.
     Added(usize),
@@ -38,7 +33,7 @@ enum Origin {
 /// The same, for readers and writers.
 #[derive(Debug, Clone, Copy)]
 pub enum Source<'a> {
-    /// A position in the stored columns, whose type may be narrower.
+    /// A position in the columns that rows are staged in, whose type may be narrower.
     Stored(usize),
     /// All rows have the initial value of this change.
     Added(&'a ColumnChange),
@@ -51,12 +46,13 @@ pub struct Draft {
     stored: Arc<Table>,
     /// One for each of the new columns.
     origins: Vec<Origin>,
-    /// What makes the new columns of the stored ones, once `unused` are dropped.
+    /// What makes the new columns of the stored ones.
     changes: Vec<ColumnChange>,
-    /// The transaction's working columns that stand for no column.
-    unused: Vec<String>,
-    /// The entries of its [`Extension`].
-    entries: u64,
+    /// The columns that rows are staged in, and how many of the changes they have.
+    staged_columns: SchemaRef,
+    staged_changes: usize,
+    /// At the commit, the parts that may have uncommitted columns.
+    parts: Vec<StagedPart>,
     write_id: Option<WriteId>,
     /// Writes that were checked against the stored definition must not commit later.
     fences_writes: bool,
@@ -69,8 +65,9 @@ impl Draft {
             stored: Arc::clone(table),
             origins: (0..table.schema.0.fields().len()).map(Origin::Stored).collect(),
             changes: Vec::new(),
-            unused: Vec::new(),
-            entries: 0,
+            staged_columns: Arc::clone(&table.schema.0),
+            staged_changes: 0,
+            parts: Vec::new(),
             write_id: None,
             fences_writes: false,
             at_ms,
@@ -80,13 +77,13 @@ impl Draft {
     /// Whether the table has just the stored columns.
     #[must_use]
     pub fn keeps_columns(&self) -> bool {
-        self.changes.is_empty() && self.unused.is_empty()
+        self.changes.is_empty()
     }
 
-    /// The columns that owners have.
+    /// The columns that rows are staged in.
     #[must_use]
-    pub fn stored_columns(&self) -> &SchemaRef {
-        &self.stored.schema.0
+    pub fn staged_columns(&self) -> &SchemaRef {
+        &self.staged_columns
     }
 
     /// The source of each of the table's columns.
@@ -97,21 +94,37 @@ impl Draft {
         })
     }
 
-    /// The table as its owners have it. Its columns have their new metadata, such as a length, which owners ignore.
+    /// The table as its owners read and write it for the transaction.
     #[must_use]
-    pub fn stored(&self, table: &Table) -> Table {
+    pub fn staged(&self, table: &Table) -> Table {
+        let mut staged = self.in_columns(table, &self.staged_columns);
+        let (stored, fields) = (self.stored.schema.0.fields(), self.staged_columns.fields());
+        staged.columns.resize(fields.len(), ColumnSummary::default());
+        for ((summary, field), stored) in staged.columns.iter_mut().zip(fields.iter()).zip(stored.iter()) {
+            // The texts of another type may be others. Infinite bounds may be those of staged rows.
+            if field.data_type() != stored.data_type() {
+                for bound in [&mut summary.min, &mut summary.max] {
+                    *bound = bound.take().filter(|bound| infinity::is_bound(Some(bound.as_str()), field.data_type()));
+                }
+            }
+        }
+        staged
+    }
+
+    /// The stored definition with these columns. They have their new metadata, such as a length, which owners ignore.
+    fn in_columns(&self, table: &Table, columns: &Columns) -> Table {
         let stored = self.stored.as_ref();
         let plain = |field: &FieldRef| Field::new(field.name(), field.data_type().clone(), field.is_nullable());
-        let mut fields: Vec<Field> = stored.schema.0.fields().iter().map(plain).collect();
+        let mut fields: Vec<Field> = columns.fields().iter().map(plain).collect();
         for (source, new) in self.sources().zip(table.schema.0.fields()) {
             if let Source::Stored(position) = source
-                && fields[position].data_type() == new.data_type()
+                && let Some(field) = fields.get_mut(position).filter(|field| field.data_type() == new.data_type())
             {
-                fields[position].set_metadata(new.metadata().clone());
+                field.set_metadata(new.metadata().clone());
             }
         }
         Table {
-            schema: Schema(Arc::new(Columns::new_with_metadata(fields, stored.schema.0.metadata().clone()))),
+            schema: Schema(Arc::new(Columns::new_with_metadata(fields, columns.metadata().clone()))),
             partition_spec: stored.partition_spec.clone(),
             primary_key: stored.primary_key.clone(),
             params: stored.params.clone(),
@@ -121,25 +134,94 @@ impl Draft {
         }
     }
 
-    /// The columns of `table` that owners lack, each with the change that added it. `None` if the stored table could not take
-    /// every row even with these.
+    /// Whether the columns that rows are staged in hold every row of `table`.
     #[must_use]
-    pub fn lacking<'a>(&'a self, table: &'a Table) -> Option<Vec<(&'a FieldRef, &'a ColumnChange)>> {
-        let mut lacking = Vec::new();
-        for (source, new) in self.sources().zip(table.schema.0.fields()) {
-            let stored = match source {
-                Source::Stored(position) => self.stored.schema.0.field(position),
-                Source::Added(change) => {
-                    let ColumnChange::Add { column } = change else { return None };
-                    lacking.push((new, change));
-                    column
+    pub fn holds_rows(&self, table: &Table) -> bool {
+        self.origins.iter().zip(table.schema.0.fields()).all(|(origin, new)| {
+            let Origin::Stored(position) = *origin else { return false };
+            let staged = self.staged_columns.field(position);
+            staged.data_type() == new.data_type() && (staged.is_nullable() || !new.is_nullable())
+        })
+    }
+
+    /// The working name of the column that a change adds. Every scheduler derives the same one.
+    fn working_name(&self, change: usize) -> String {
+        let number = self.write_id.map_or(0, |id| id.0.as_u128()).wrapping_add(change as u128);
+        numbered_working_name(self.changes[change].name(), number)
+    }
+
+    /// Makes the columns that rows are staged in follow all changes so far. They keep their names and positions.
+    fn stage(&mut self) -> Result<()> {
+        let stored = Arc::clone(&self.stored.schema.0);
+        let mut names: BTreeMap<String, String> =
+            stored.fields().iter().map(|field| (field.name().clone(), field.name().clone())).collect();
+        let (mut parts, mut added) = (Vec::new(), Vec::new());
+        for (at, change) in self.changes.iter().enumerate() {
+            let staged = names.remove(change.name()).unwrap_or_else(|| self.working_name(at));
+            let name = match change {
+                ColumnChange::Add { column } => {
+                    parts.push(ColumnChange::Add { column: column.clone().with_name(&staged) });
+                    added.push(at);
+                    column.name()
                 }
+                ColumnChange::Widen { column } => {
+                    parts.push(ColumnChange::Widen { column: column.clone().with_name(&staged) });
+                    column.name()
+                }
+                ColumnChange::Rename { to, .. } => to,
+                ColumnChange::Drop { .. } => continue,
             };
-            if stored.data_type() != new.data_type() || (new.is_nullable() && !stored.is_nullable()) {
-                return None;
+            names.insert(name.clone(), staged);
+        }
+        if parts.is_empty() {
+            return Ok(());
+        }
+        self.staged_columns = uncommitted::apply(&ColumnChange::list(parts), &stored)?;
+        self.staged_changes = self.changes.len();
+        for origin in &mut self.origins {
+            if let Origin::Added(change) = *origin {
+                *origin = Origin::Stored(stored.fields().len() + added.partition_point(|at| *at < change));
             }
         }
-        Some(lacking)
+        Ok(())
+    }
+
+    /// All its changes, as owners make them at the commit.
+    fn committed_change(&self) -> ColumnChange {
+        let mut parts = Vec::new();
+        for (at, change) in self.changes.iter().enumerate() {
+            match change {
+                ColumnChange::Add { column } if at < self.staged_changes => {
+                    let name = self.working_name(at);
+                    parts.push(ColumnChange::Add { column: column.clone().with_name(&name) });
+                    parts.push(ColumnChange::Rename { name, to: column.name().clone() });
+                }
+                _ => parts.push(change.clone()),
+            }
+        }
+        ColumnChange::list(parts)
+    }
+
+    /// Completes a table whose last two versions are rows in uncommitted columns and the change of its columns.
+    fn settle_parts(&self, table: &mut Table) {
+        let (schema, version) = (Arc::clone(&table.schema.0), table.version);
+        let added: Vec<&ColumnChange> =
+            self.changes.iter().filter(|change| matches!(change, ColumnChange::Add { .. })).collect();
+        for part in &self.parts {
+            table.partitions.update(part.partition, |partition| {
+                // No reader of the history may meet the rows without the change.
+                partition.commits.iter_mut().rev().take(2).for_each(|commit| commit.table_version = version);
+                let others = partition.rows.saturating_sub(part.rows);
+                for ((origin, field), summary) in self.origins.iter().zip(schema.fields()).zip(&mut partition.columns) {
+                    let Origin::Stored(position) = *origin else { continue };
+                    let number = position.checked_sub(self.stored.schema.0.fields().len());
+                    if let Some(change) = number.and_then(|number| added.get(number)) {
+                        *summary = added_summary((change, field), others, part, position);
+                    }
+                }
+            });
+        }
+        table.columns = merged_columns(table);
     }
 
     /// Notes a change of the columns `before`, and returns those after it.
@@ -166,8 +248,27 @@ impl Draft {
     }
 }
 
-fn gone(table: &Table, column: &str) -> Error {
-    Error::conflict(format!("the working column {column} of table {} was removed", table.name))
+/// The statistics of an added column over the rows of a part, in which it has a position, and so many others.
+fn added_summary(
+    (change, field): (&ColumnChange, &FieldRef),
+    others: u64,
+    part: &StagedPart,
+    position: usize,
+) -> ColumnSummary {
+    let initial = |rows: u64| ColumnSummary {
+        nulls: Some(if change.has_initial_value() { 0 } else { rows }),
+        ..ColumnSummary::default()
+    };
+    let keeps_type = matches!(change, ColumnChange::Add { column } if column.data_type() == field.data_type());
+    let written = match part.columns.get(position) {
+        Some(written) if keeps_type => written.clone(),
+        // The part was staged before the column was added.
+        None if !part.columns.is_empty() => initial(part.rows),
+        _ => ColumnSummary::default(),
+    };
+    let (before, schema) =
+        (Statistics { rows: others, columns: vec![initial(others)] }, Columns::new([Arc::clone(field)]));
+    before.merge(part.rows, &[written], &schema).columns.pop().unwrap_or_default()
 }
 
 impl ClusterState {
@@ -182,7 +283,8 @@ impl ClusterState {
     #[doc(hidden)]
     #[must_use]
     pub fn as_stored(&self, table: &Arc<Table>) -> Arc<Table> {
-        self.draft(table.id).map_or_else(|| Arc::clone(table), |draft| Arc::new(draft.stored(table)))
+        let stored = |draft: &Draft| Arc::new(draft.in_columns(table, &draft.stored.schema.0));
+        self.draft(table.id).map_or_else(|| Arc::clone(table), stored)
     }
 
     /// A table and its draft, which this begins if there is none.
@@ -215,43 +317,28 @@ impl ClusterState {
         Ok(true)
     }
 
-    /// Shows a table as it was before a transaction added its working columns. It precedes all other steps.
-    pub(super) fn hide_extension(&mut self, extension: Extension, now_ms: u64) -> Result<()> {
-        let Extension { table: id, columns, entries, write_id } = extension;
-        let (table, draft) = self.drafted(id, now_ms)?;
-        let fields = table.schema.0.fields();
-        let (kept, working) = fields.split_at(fields.len().saturating_sub(columns.len()));
-        if let Some(missing) = columns.iter().find(|name| working.iter().all(|field| field.name() != *name)) {
-            return Err(gone(table, missing));
-        }
-        let mut constraints = table.constraints()?;
-        constraints.defaults.retain(|column, _| !columns.contains(column));
-        draft.origins.truncate(kept.len());
-        table.schema = Schema(Arc::new(Columns::new_with_metadata(kept.to_vec(), table.schema.0.metadata().clone())));
-        constraints.store(&mut table.params)?;
-        table.schema_version = table.schema_version.saturating_sub(entries);
-        table.params_version = table.params_version.saturating_sub(entries);
-        (draft.unused, draft.entries, draft.write_id) = (columns, entries, Some(write_id));
-        Ok(())
+    pub(super) fn stage_columns(&mut self, id: TableId, now_ms: u64) -> Result<()> {
+        self.drafted(id, now_ms)?.1.stage()
     }
 
-    /// Lets working columns hold the values of added columns. `columns` has the working name of each.
-    pub(super) fn use_working_columns(
-        &mut self,
-        id: TableId,
-        columns: BTreeMap<String, String>,
-        now_ms: u64,
-    ) -> Result<()> {
-        let (table, draft) = self.drafted(id, now_ms)?;
-        for (column, working) in columns {
-            let origin = table.schema.0.index_of(&column).ok().and_then(|position| draft.origins.get_mut(position));
-            let stored = draft.stored.schema.0.index_of(&working).ok().filter(|_| draft.unused.contains(&working));
-            let Some((origin, stored)) = origin.zip(stored) else { return Err(gone(table, &working)) };
-            let Origin::Added(added) = std::mem::replace(origin, Origin::Stored(stored)) else {
-                return Err(Error::internal(format!("column {column} of table {} is stored already", table.name)));
-            };
-            draft.unused.retain(|name| *name != working);
-            draft.changes[added] = ColumnChange::Rename { name: working, to: draft.changes[added].name().to_owned() };
+    /// Returns copies of the parts that may have uncommitted columns, and leaves them only the statistics of the stored ones.
+    pub(super) fn split_uncommitted(&self, steps: &[Step], parts: &mut [TransactionPart]) -> Vec<TransactionPart> {
+        let mut uncommitted = Vec::new();
+        for part in parts {
+            let is_staged =
+                steps.iter().any(|step| matches!(step, Step::StageColumns { table } if *table == part.table));
+            if let Some(table) = self.tables.get(&part.table).filter(|_| is_staged) {
+                uncommitted.push(part.clone());
+                part.staged.columns.truncate(table.schema.0.fields().len());
+            }
+        }
+        uncommitted
+    }
+
+    /// Gives these parts to the drafts of their tables, between the rows and the steps of a commit.
+    pub(super) fn note_uncommitted(&mut self, parts: Vec<TransactionPart>, now_ms: u64) -> Result<()> {
+        for part in parts {
+            self.drafted(part.table, now_ms)?.1.parts.push(part.staged);
         }
         Ok(())
     }
@@ -261,15 +348,16 @@ impl ClusterState {
         let Some(draft) = self.drafts.remove(&id).map(Arc::unwrap_or_clone) else { return Ok(()) };
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else { return Ok(()) };
         table.schema_version = draft.stored.schema_version;
-        table.params_version += draft.entries;
-        let dropped = draft.unused.into_iter().map(|name| ColumnChange::Drop { name });
-        let changes: Vec<ColumnChange> = dropped.chain(draft.changes).collect();
-        let Some(write_id) = draft.write_id.filter(|_| !changes.is_empty()) else {
+        let Some(write_id) = draft.write_id.filter(|_| !draft.changes.is_empty()) else {
             table.schema_version += u64::from(draft.fences_writes);
             return Ok(());
         };
         table.schema = draft.stored.schema.clone();
-        self.record_alteration(id, ColumnChange::list(changes), write_id, draft.at_ms)
+        self.record_alteration(id, draft.committed_change(), write_id, draft.at_ms)?;
+        if let Some(table) = self.tables.get_mut(&id).filter(|_| !draft.parts.is_empty()) {
+            draft.settle_parts(Arc::make_mut(table));
+        }
+        Ok(())
     }
 
     pub(super) fn settle_drafts(&mut self) -> Result<()> {

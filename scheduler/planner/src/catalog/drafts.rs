@@ -39,7 +39,8 @@ pub fn provider(state: &ClusterState, table: &Arc<Table>) -> Result<Arc<dyn Tabl
 }
 
 pub(super) fn showing(state: &ClusterState, table: &Arc<Table>, shown: Shown) -> Result<Arc<dyn TableProvider>> {
-    let (stored, draft) = (state.as_stored(table), state.draft(table.id).filter(|draft| !draft.keeps_columns()));
+    let stored = state.draft(table.id).map_or_else(|| Arc::clone(table), |draft| Arc::new(draft.staged(table)));
+    let draft = state.draft(table.id).filter(|draft| !draft.keeps_columns());
     let rows: Arc<dyn TableProvider> = Arc::new(match shown {
         Shown::ToClients if draft.is_none() => AnchoTable::for_clients(stored),
         Shown::All | Shown::ToClients => AnchoTable::new(stored),
@@ -53,7 +54,7 @@ pub(super) fn showing(state: &ClusterState, table: &Arc<Table>, shown: Shown) ->
     };
     let name = TableReference::partial(table.name.schema.as_str(), table.name.table.as_str());
     let scan = LogicalPlanBuilder::scan(name, provider_as_source(rows), None)?;
-    let (scanned, own) = (scan.schema().columns(), draft.stored_columns().fields());
+    let (scanned, own) = (scan.schema().columns(), draft.staged_columns().fields());
     let mut columns = Vec::with_capacity(schema.fields().len());
     for (source, field) in draft.sources().zip(schema.fields()) {
         columns.push(match source {

@@ -2,6 +2,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
+    alter::uncommitted,
     error::Error,
     ids::PartitionId,
     partition::{PartitionKey, Partitioner, key},
@@ -61,7 +62,8 @@ impl AnchoTable {
     pub fn new(table: Arc<Table>) -> Self {
         // With conflict detection off keys repeat, so the optimizer must not build on a declared key.
         let constraints = Constraints::default();
-        Self { schema: Arc::clone(&table.schema.0), shown: Arc::clone(&table.schema.0), table, constraints }
+        let shown = uncommitted::unmarked(Arc::clone(&table.schema.0));
+        Self { schema: Arc::clone(&table.schema.0), shown, table, constraints }
     }
 
     /// The same without a column that is still being filled.
@@ -72,8 +74,8 @@ impl AnchoTable {
     /// The same, its rows named in columns behind those of the table.
     #[must_use]
     pub fn with_row_ids(table: Arc<Table>) -> Self {
-        let schema = row_ids::with_row_ids(&table.schema.0);
-        Self { shown: Arc::clone(&schema), schema, ..Self::new(table) }
+        let shown = row_ids::with_row_ids(&table.schema.0);
+        Self { schema: uncommitted::marked_like(Arc::clone(&shown), &table.schema.0), shown, ..Self::new(table) }
     }
 
     /// Estimates, hidden columns included.
@@ -336,7 +338,8 @@ impl AnchoTable {
         }
         if scans.is_empty() || !source.partitions.is_empty() {
             let scan = CayenneScanExec::try_new(Arc::new(source), projection.cloned(), limit, topology.streams)?;
-            let session = state.as_any().downcast_ref::<SessionState>().filter(|_| self.schema == self.table.schema.0);
+            let is_plain = self.schema == self.table.schema.0 && !uncommitted::is_marked(&self.schema);
+            let session = state.as_any().downcast_ref::<SessionState>().filter(|_| is_plain);
             let candidates = session.map(|session| aggregates::candidates(session, &self.table, filters));
             scans.push(Arc::new(scan.with_candidates(candidates.unwrap_or_default())));
         }

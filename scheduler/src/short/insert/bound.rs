@@ -144,7 +144,7 @@ impl StatementContext {
         let engine: &Self = &engine;
         let Ok(Statement::Insert(insert)) = engine.parsed(sql).await else { return Ok(Tried::Declined) };
         let insert = &insert;
-        engine.prepare_for_insert(insert, caller).await?;
+        engine.prepare_for_insert(insert).await?;
         let written = engine.statement_attempts(caller, |state, attempt| async move {
             engine.write_together(&attempt, &state, (insert, list), bound, caller).await
         });

@@ -122,12 +122,8 @@ impl StatementContext {
     async fn drop_abandoned(&self, state: &ClusterState, table: &Table, name: String) -> Result<()> {
         let change = ColumnChange::Drop { name };
         check_change(state, table, &change)?;
-        match working_columns(table).as_slice() {
-            // Only a transaction leaves several, and then all are its own.
-            all @ [_, _, ..] => Box::pin(crate::working_columns::remove(self.node(), table.id, all)).await?,
-            _ => drop(Box::pin(propose(self.node(), column_command(state, table, change)?)).await?),
-        }
-        tracing::info!(table = %table.name, "removed the working columns of an interrupted statement or transaction");
+        Box::pin(propose(self.node(), column_command(state, table, change)?)).await?;
+        tracing::info!(table = %table.name, "removed the working column of an interrupted statement");
         Ok(())
     }
 

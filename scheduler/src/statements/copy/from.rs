@@ -67,7 +67,7 @@ impl StatementContext {
         let name = object_name(name)?;
         let columns: Vec<String> = listed.iter().map(folded).collect();
         let (name, columns) = (&name, &columns);
-        self.prepare_for_rows(name, caller).await?;
+        self.prepare_for_rows(name).await?;
         let draws = &Arc::<Draws>::default();
         self.write_attempts(|state, attempt| async move {
             let attempt = draws.lend(attempt);

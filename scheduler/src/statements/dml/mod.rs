@@ -125,10 +125,6 @@ impl Change {
         matches!(self.form, Form::Truncate { cascades: true, .. })
     }
 
-    pub(crate) fn only_deletes(&self) -> bool {
-        matches!(self.form, Form::Truncate { .. } | Form::Delete(_))
-    }
-
     /// Whether it is a `DELETE` that policies keep from some rows.
     fn spares_hidden(&self, attempt: &Attempt, table: &Table) -> Result<bool> {
         Ok(matches!(self.form, Form::Delete(_)) && WriteRules::of(attempt.session(), &table.name)?.is_some())

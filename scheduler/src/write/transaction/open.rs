@@ -1,18 +1,16 @@
 //! The transactions that this scheduler has begun.
 mod definitions;
-mod extensions;
 mod locks;
 mod savepoints;
 
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{HashMap, VecDeque},
     sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
 use ancho_common::{
     error::{Error, ErrorKind, Refinement, Result},
-    ids::TableId,
     release::ClusterVersion,
 };
 use ancho_control::state::{ClusterState, definitions::Definitions};
@@ -115,7 +113,6 @@ struct Inner {
     /// Why its DDL could not be applied to the last state that it read.
     lost_definitions: Option<Error>,
     redefined: Option<definitions::Redefined>,
-    extended: BTreeMap<TableId, extensions::Extended>,
 }
 
 impl Inner {
@@ -171,7 +168,6 @@ impl Transaction {
             defining: None,
             lost_definitions: None,
             redefined: None,
-            extended: BTreeMap::new(),
         };
         let id = Uuid::now_v7().to_string();
         Self {
@@ -590,7 +586,6 @@ impl Transactions {
         self.known.lock().end(id, ended);
         if is_discarded {
             self.discard_saved(&transaction).await;
-            self.remove_extensions(&transaction).await;
         }
         outcome
     }
@@ -701,7 +696,6 @@ impl Transactions {
         let mut own = std::mem::take(&mut transaction.inner.lock().own);
         self.writer.discard_transaction(&mut own).await;
         self.discard_saved(&transaction).await;
-        self.remove_extensions(&transaction).await;
     }
 }
 

@@ -9,7 +9,7 @@ use ancho_common::{
     ids::{PartitionId, TableId},
     plan::{router::SentRows, write::WriteTarget},
 };
-use ancho_control::state::{ClusterState, StagedPart, TransactionPart};
+use ancho_control::state::{ClusterState, ColumnSummary, StagedPart, TransactionPart};
 use ancho_planner::distribute::topology::StagedWrites;
 
 use crate::write::{outbox::Entries, unique::WrittenKeys};
@@ -88,8 +88,11 @@ impl OwnWrites {
                 for bound in staged.min.iter().chain(&staged.max) {
                     if infinity::is_bound(Some(bound), field.data_type())
                         && let Some(changed) = Arc::make_mut(&mut state).tables.get_mut(&table.id)
-                        && let Some(column) = Arc::make_mut(changed).columns.get_mut(index)
                     {
+                        // Uncommitted columns follow the stored ones.
+                        let columns = &mut Arc::make_mut(changed).columns;
+                        columns.resize(columns.len().max(index + 1), ColumnSummary::default());
+                        let column = &mut columns[index];
                         let end = if bound.starts_with('-') { &mut column.min } else { &mut column.max };
                         *end = Some(bound.clone());
                     }

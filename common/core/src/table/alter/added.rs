@@ -105,7 +105,13 @@ fn is_ordinary(values: &ArrayRef) -> bool {
 /// A name under which a column is filled. It is unique, so a statement never renames a column that another one fills.
 #[must_use]
 pub fn working_name(column: &str) -> String {
-    format!("{column}{INCOMPLETE}{:032x}", WriteId::new().0.as_u128())
+    numbered_working_name(column, WriteId::new().0.as_u128())
+}
+
+/// The same with a unique number that the caller chooses.
+#[must_use]
+pub fn numbered_working_name(column: &str, number: u128) -> String {
+    format!("{column}{INCOMPLETE}{number:032x}")
 }
 
 /// Whether it is a name that [`working_name`] gives.

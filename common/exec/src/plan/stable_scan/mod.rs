@@ -14,7 +14,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_core::{error::Error, schema};
+use ancho_core::{alter::uncommitted::unmarked, error::Error, schema};
 use ancho_proto::v1;
 use arrow::datatypes::SchemaRef;
 use datafusion::{
@@ -110,7 +110,7 @@ impl StableScanExec {
     fn try_new(template: v1::StableScanRequest, mut parts: Vec<v1::StableScanPart>, streams: usize) -> Result<Self> {
         parts.sort_by(|a, b| a.url.cmp(&b.url));
         let (table, projection) = wire::columns(&template)?;
-        let schema = Arc::new(table.project(&projection)?);
+        let schema = unmarked(Arc::new(table.project(&projection)?));
         let (template, statistics) = (Arc::new(template), Arc::new(Statistics::new_unknown(&schema)));
         // With one stream the library would plan no stage around it.
         Ok(Self::of(schema, StableSplits { template, parts, filters: Vec::new(), statistics, streams: streams.max(2) }))

@@ -51,8 +51,7 @@ impl Inner {
             None => {
                 let (snapshot, _) = self.snapshot.as_ref().ok_or_else(|| Error::internal("DDL before the snapshot"))?;
                 let before = newest.as_of(snapshot).with_pending(newest, id);
-                let hidden = before.clone().after_steps(&self.extension_steps(), 0)?;
-                let after = hidden.after_steps(&self.definitions.steps, 0)?;
+                let after = before.clone().after_steps(&self.definitions.steps, 0)?;
                 Redefined { newest: Arc::clone(newest), before: Arc::new(before), after: Arc::new(after) }
             }
         };
@@ -71,9 +70,7 @@ impl Inner {
 
     /// What its commit applies after the rows.
     pub(super) fn all_definitions(&self) -> Option<Box<Definitions>> {
-        let mut all = Box::new(self.definitions.clone());
-        all.steps.splice(..0, self.extension_steps());
-        (!all.steps.is_empty()).then_some(all)
+        (!self.definitions.steps.is_empty()).then(|| Box::new(self.definitions.clone()))
     }
 }
 
@@ -179,7 +176,6 @@ impl Transactions {
         };
         if outcome.is_err() {
             *lost.lock() = LostRun { tables: transaction.premises.table_ids(), took: started.elapsed() };
-            self.remove_extensions(&transaction).await;
         }
         outcome
     }
