@@ -170,6 +170,19 @@ fn old_rows_go_cold_and_an_outage_is_retryable() {
         let report: serde_json::Value = serde_json::from_slice(&client.action("ancho.verify", "").await?)?;
         let copies = report["partitions"].as_array().into_iter().flatten();
         ensure!(copies.filter(|copy| copy["problems"] == serde_json::json!([])).count() == 2, "{report}");
+
+        // A copy goes cold too, and the clean-up leaves the files of the history.
+        let version = client.query("SELECT version FROM system.tables WHERE table_name = 't'").await?;
+        let history =
+            format!("SELECT count(*) FROM t FOR VERSION AS OF {} WHERE s > ''", first_column(&version)?.concat());
+        let before = lake.objects().await?;
+        client.update("ALTER TABLE t ALTER k TYPE INT").await?;
+        let newer = wait_until("the copy goes cold", PATIENCE, || async {
+            Ok(lake.objects().await?.into_iter().find(|object| !before.contains(object)))
+        });
+        lake.wait_for_cleanup(&newer.await?).await?;
+        check_rows(&client, 0, 10_100).await?;
+        ensure!(single_integer(&client.query(&history).await?)? == 10_100);
         lake.cluster.stop().await
     });
 }

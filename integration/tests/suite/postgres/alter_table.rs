@@ -18,6 +18,7 @@ use super::{
     harness::{connect, rows},
     transactions::compare,
 };
+use crate::faults::evicted::{Files, check_padding, pad};
 
 const VERSION: &str = "SELECT version FROM system.tables WHERE table_name = 't'";
 
@@ -74,8 +75,12 @@ fn a_list_of_changes_is_one_version_and_rewrites_no_file() {
             (one, "ALTER TABLE t ALTER c1 TYPE BIGINT", ""),
             (one, "ALTER TABLE t DROP c0", ""),
             (one, "SELECT max(c1) FROM v", "!42703"),
-            (one, "ALTER TABLE t ADD c0 INT", ""),
-            (one, "SELECT max(c1) FROM v", "1"),
+            (one, "ALTER TABLE t RENAME c2 TO c0", ""),
+            (one, "SELECT max(c0) FROM v", "2"),
+            (one, "CREATE TABLE s (n SERIAL); CREATE VIEW w AS FROM s", ""),
+            (one, "ALTER TABLE s ALTER n TYPE BIGINT", ""),
+            (one, "ALTER TABLE s ALTER n RESTART WITH 3000000000", ""),
+            (one, "ALTER TABLE s RENAME n TO m; INSERT INTO s DEFAULT VALUES; SELECT n FROM w", "3000000000"),
             (one, "ALTER TABLE t INHERIT u", "!0A000"),
             (one, "ALTER TABLE t ADD d INT, ADD CONSTRAINT c EXCLUDE (b WITH =)", "!0A000"),
             (one, "ALTER TABLE t ATTACH PARTITION u FOR VALUES IN (1)", "!0A000"),
@@ -125,6 +130,39 @@ fn a_copy_keeps_the_id_the_history_and_concurrent_writes() {
             (one, "SELECT v FROM t WHERE id = 0", "2.0"),
         ])
         .await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn evicted_files_aggregates_and_indexes_follow_a_copy() {
+    run(async {
+        const SUMS: &str = "SELECT concat_ws(' ', g, count(*), sum(v)) FROM t GROUP BY g ORDER BY g";
+        let _turn = turns::shared().await?;
+        let (cluster, _store) = Files::Evicted.start(ProcessBuilder::default().executors(1)).await?;
+        let client = cluster.client(0)?;
+        let options = "indexes = 'v', sort_columns = 'v', maintained_aggregates = 'count(*), sum(v) GROUP BY g'";
+        let create =
+            format!("CREATE TABLE t (k INT PRIMARY KEY, g INT, v INT) WITH ({options}) PARTITION BY (bucket(3, k))");
+        client.update(&create).await?;
+        pad(&client, "t", "n, n % 2, 1").await?;
+        for sql in [
+            "SET dialect = 'postgresql'",
+            "DELETE FROM t WHERE k < 10",
+            "CREATE MATERIALIZED VIEW m AS SELECT max(k) AS k FROM t",
+            "BEGIN; ALTER TABLE t ALTER v TYPE BIGINT; UPDATE t SET v = 11 WHERE k = 11; COMMIT",
+        ] {
+            client.update(sql).await?;
+        }
+        expect(&client, SUMS, "0 295 295 1 295 305").await?;
+        let version = first_column(&client.query(VERSION).await?)?.concat();
+        client.update("ALTER TABLE t ALTER v TYPE SMALLINT USING v * 2, RENAME k TO id").await?;
+        client.update("REFRESH MATERIALIZED VIEW m").await?;
+        expect(&client, SUMS, "0 295 590 1 295 610").await?;
+        expect(&client, "SELECT id + m.k FROM t, m WHERE v = 22", "610").await?;
+        expect(&client, &format!("SELECT k FROM t FOR VERSION AS OF {version} WHERE v = 11 AND padding > ''"), "11")
+            .await?;
+        check_padding(&cluster, &client, "t", 590).await?;
         cluster.stop().await
     });
 }

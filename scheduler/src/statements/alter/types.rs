@@ -5,7 +5,7 @@ use ancho_common::{
     alter::{ColumnChange, added_field, widens},
     calendar::precision::Precision,
     convert::type_name,
-    dialect::{Declared, folded},
+    dialect::{Declared, SqlDialect, folded},
     error::{Condition, Error, Result},
     release::ClusterVersion,
     table_options::TableOptions,
@@ -32,6 +32,7 @@ use crate::{
         constraints::{alter::column_command, declare::Shape, defaults, text},
         positions, text_columns,
     },
+    write::expressions::of_one_row,
 };
 
 /// A column as it would be in a table that is created with it.
@@ -87,7 +88,14 @@ impl Plan {
         self.rewrite.replace_field(to.clone())?;
         let Some(default) = self.table().constraints()?.defaults.remove(&name) else { return Ok(()) };
         let context = format!("the default of column {name}");
-        check_assignable(&from, &to, "drop the default first").map_err(|error| error.context(&context))?;
+        if let Err(error) = check_assignable(&from, &to, "drop the default first") {
+            // A string has the former type of its column, and any other default its own.
+            let own = of_one_row(session, &self.table().schema.0, &[default.as_str()]).boxed().await?;
+            let fits = own.schema.fields().iter().all(|own| check_result(own.data_type(), &to).is_ok());
+            if !fits || SqlDialect::of_stored(&default).1.starts_with('\'') {
+                return Err(error.context(&context));
+            }
+        }
         let field = Shape::of(self.table()).column(&name)?;
         defaults::constant(session, field, &default).boxed().await.map(drop).map_err(|error| error.context(&context))
     }

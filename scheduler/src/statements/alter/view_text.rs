@@ -141,7 +141,11 @@ impl<'a> Query<'a> {
         let tokens = Scanner::DEFAULT.tokens(&self.view.sql).filter(|token| !token.is_blank());
         let texts: Vec<&str> = tokens.map(|token| token.text).collect();
         let is_row = |name: &Vec<Ident>| self.sources.iter().any(|source| source.label == name.last().map(folded));
+        // A query that begins with `FROM` needs no `SELECT`.
+        let begins_query = |at: usize| at == 0 || texts[at - 1] == "(";
         texts.windows(2).any(|pair| pair[1] == "*" && pair[0] != "(")
+            || texts.iter().enumerate().any(|(at, text)| text.eq_ignore_ascii_case("from") && begins_query(at))
+            || self.count("from") > self.count("select")
             || self.count("natural") > 0
             || self.names.iter().any(is_row)
     }

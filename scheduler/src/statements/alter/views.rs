@@ -135,8 +135,11 @@ impl StatementContext {
                     Action::RenameColumn { name, to } if table.schema.0.index_of(name).is_ok() => {
                         let state = with_table(&*self.state().await?, table.clone());
                         for view in readers(&state, &table.name)?.iter().filter(|_| self.views_follow(&state)) {
-                            if let Some(view) = view_text::with_column(&state, view, &table, (name, to))? {
-                                self.replace_view(view).await?;
+                            // A view that lacks a column may be waiting for this one to take its name.
+                            if let Some(edited) = view_text::with_column(&state, view, &table, (name, to))?
+                                && !self.lacks_column(&state, &view.name).boxed().await
+                            {
+                                self.replace_view(edited).await?;
                             }
                         }
                         // A column that the statement drops may have had the name.
@@ -189,10 +192,7 @@ impl StatementContext {
         let (with, without) = (with_table(&state, table.clone()), with_table(&state, renamed(table, column, DROPPED)?));
         let mut users = BTreeSet::new();
         for view in views {
-            let lacks_column = |error: Error| error.has_condition(Condition::UnknownColumn);
-            if self.plan_view(&without, &view).boxed().await.is_err_and(lacks_column)
-                && self.plan_view(&with, &view).boxed().await.is_ok()
-            {
+            if self.lacks_column(&without, &view).boxed().await && self.plan_view(&with, &view).boxed().await.is_ok() {
                 users.insert(view);
             }
         }
@@ -218,6 +218,10 @@ impl StatementContext {
             self.define(command, &Caller::default()).boxed().await?;
         }
         Ok(())
+    }
+
+    async fn lacks_column(&self, state: &Arc<ClusterState>, view: &TableName) -> bool {
+        self.plan_view(state, view).boxed().await.is_err_and(|error| error.has_condition(Condition::UnknownColumn))
     }
 
     /// Binds the query of a view of any kind, whoever may read it.

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use ancho_common::{
     alter::ColumnChange,
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     ids::WriteId,
     release::ClusterVersion,
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
@@ -131,10 +131,12 @@ fn generation_after(table: &Table, change: &ColumnChange) -> Result<Generation> 
     if let (ColumnChange::Drop { .. } | ColumnChange::Widen { .. }, Some((reader, _))) = (change, reader)
         && !ancho_control::state::alter::keeps_values(&table.schema.0, change)
     {
-        return Err(Error::invalid(format!(
+        let error = Error::invalid(format!(
             "column {name} of table {} is used by the generated column {reader}; drop that or its expression first",
             table.name
-        )));
+        ));
+        let is_drop = matches!(change, ColumnChange::Drop { .. });
+        return Err(if is_drop { error.in_postgresql(Refinement::HasDependents) } else { error });
     }
     match change {
         ColumnChange::Add { .. } => {}

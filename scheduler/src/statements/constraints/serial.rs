@@ -123,6 +123,23 @@ impl Definition<'_> {
         }
     }
 
+    /// The own sequence of a `SERIAL` gets the wider type of its column, as in release 0.2.0, where it was an identity.
+    fn widen_serials(&mut self, before: &Schema) {
+        for (column, sequences) in &mut self.generation.sequences {
+            let Some(id) = self.generation.identities.get(column).and_then(|own| own.serial) else { continue };
+            let bits = |columns: &Schema| bits_of(columns.field_with_name(column).ok()?.data_type());
+            let (Some(old), Some(new)) = (bits(before), bits(self.columns)) else { continue };
+            let highest = |bits: u8| i64::MAX >> (64 - bits);
+            if let Some((own, options)) =
+                sequences.iter_mut().find(|own| own.id == id).and_then(|own| own.options.as_mut())
+                && old < new
+                && (*own, options.max) == (old, highest(old))
+            {
+                (*own, options.max) = (new, highest(new));
+            }
+        }
+    }
+
     /// Gives each identity and `SERIAL` its sequence, unless it `stays_unnamed`, and new counters to those that restart.
     fn name_sequences(
         &mut self,
@@ -225,6 +242,7 @@ pub(super) fn complete_change(state: &ClusterState, table: &Table, change: &mut 
         return Ok(());
     }
     new.choose_serials(Some(&table.schema.0));
+    new.widen_serials(&table.schema.0);
     // An older identity keeps its counter in the table's position until it restarts.
     let has_unnamed = before.identities.keys().any(|column| before.drawn_by(column).is_none());
     let is_unnamed = |column: &&String| {

@@ -113,6 +113,10 @@ impl StatementContext {
             if indexed { add_index(state, now, change, name, &constraint.columns) } else { Ok(()) }
         };
         // What is bound to fail does so before writers notice anything.
+        let is_taken = find(&state, table, name)?.is_some() && trial.constraints.named.get(name) != Some(constraint);
+        if is_taken && constraint.check.is_none() && table.has_index(name) && self.dialect().is_postgresql() {
+            return Err(Error::already_exists(format!("index {name} already exists")));
+        }
         declare(&state, table, &mut trial)?;
         confirm(&state, table, &mut trial)?;
         let verified = self.verify_stored(id, name, constraint, None).await?;
