@@ -67,7 +67,7 @@ pub async fn create_request(
     refuse_unsupported(&create)?;
     // It concerns the session, not the stored table.
     create.on_commit = None;
-    let details = super::indexes::tuning::take(&mut create);
+    let details = super::indexes::tuning::take(&mut create, SqlDialect::of(session.config()));
     let partition_by = create.partition_by.take().map(|all| expressions(&members(*all))).unwrap_or_default();
     let mut params = table_params(std::mem::replace(&mut create.table_options, CreateTableOptions::None))?;
     if let Some(WrappedCollection::NoWrapping(list) | WrappedCollection::Parentheses(list)) = create.cluster_by.take() {

@@ -42,6 +42,8 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState, session: &
         let name = FunctionName::of(obj_name, &session.config().get_extension::<Scope>().unwrap_or_default())?;
         let each = name.find(state, None).into_iter().map(|function| functions::definition(function, &function.sql));
         let text = each.reduce(|all, next| format!("{};\n{next}", all.trim_end())).ok_or_else(|| no_function(&name))?;
+        let text =
+            object_ids::with_names(state, &text, &object_ids::name_outside_public, &object_ids::name_outside_public);
         return shown(&name, text.trim_end());
     }
     let name = object_name(obj_name)?;

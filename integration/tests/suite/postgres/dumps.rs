@@ -128,6 +128,8 @@ mod full {
             systems.check_way_back("definitions", "", "--schema-only").await?;
             systems.copy("postgres", &systems.ancho(), "-Fc", "--clean --if-exists --single-transaction").await?;
             systems.check_way_back("custom", "-Fc", "").await?;
+            systems.copy("postgres", &systems.ancho(), "-Fc", "--clean --if-exists --jobs 2").await?;
+            systems.check_way_back("parallel", "", "").await?;
             systems.check_way_back("one_table", "-Fc", "-t notes").await?;
             systems.cluster.stop().await
         });

@@ -64,3 +64,16 @@ CREATE UNLOGGED TABLE notes (id BIGSERIAL PRIMARY KEY, body TEXT, weight REAL DE
 INSERT INTO notes (body, due, takes) VALUES ('', '10:30', '1 day 2 hours');
 SET CONSTRAINTS ALL IMMEDIATE;
 ALTER TABLE sales.lines ADD CONSTRAINT unchecked FOREIGN KEY (amount) REFERENCES customers NOT VALID;
+CREATE SCHEMA "Front Desk";
+CREATE TYPE "Front Desk"."Kind" AS ENUM ('so so', 'a,b');
+CREATE SEQUENCE "Front Desk"."Down" AS INT INCREMENT -3 MINVALUE -100 MAXVALUE 50 START 40 CYCLE;
+CREATE TABLE "Front Desk"."Call" (
+    "select" TEXT COLLATE "C" NOT NULL DEFAULT 'x''y',
+    "a ""b""" VARCHAR(20) COLLATE "POSIX",
+    "user" INT DEFAULT nextval('"Front Desk"."Down"'),
+    kinds "Front Desk"."Kind"[] DEFAULT '{"a,b"}',
+    PRIMARY KEY ("select") INCLUDE ("user"),
+    UNIQUE ("a ""b""") INCLUDE ("user")
+);
+INSERT INTO "Front Desk"."Call" DEFAULT VALUES;
+CREATE FUNCTION "Front Desk".same(kind "Front Desk"."Kind") RETURNS "Front Desk"."Kind" LANGUAGE sql AS 'SELECT kind';

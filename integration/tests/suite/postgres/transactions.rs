@@ -53,6 +53,11 @@ fn materialized_views_give_the_answers_of_postgresql() {
 }
 
 #[test]
+fn definitions_are_shown_as_postgresql_shows_them() {
+    run(compare(include_str!("expressions.sql")));
+}
+
+#[test]
 fn indexes_and_tuning_give_the_answers_of_postgresql() {
     run(compare(include_str!("indexes.sql")));
 }

@@ -38,6 +38,16 @@ pub struct Details {
     pub clustered_on: Option<String>,
     /// `None` is the default.
     pub replica_identity: Option<ReplicaIdentity>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub included: Vec<Included>,
+}
+
+/// The `INCLUDE` of a primary key or a `UNIQUE` constraint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Included {
+    pub is_primary: bool,
+    pub key: Vec<String>,
+    pub columns: Vec<String>,
 }
 
 /// As `pg_attribute` shows it.
@@ -47,6 +57,8 @@ pub struct ColumnTuning {
     pub statistics: Option<i32>,
     pub storage: Option<char>,
     pub compression: Option<char>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub collation: Option<String>,
     pub options: Vec<String>,
 }
 
@@ -182,6 +194,17 @@ fn rekey<T>(map: &mut BTreeMap<String, T>, from: &str, to: Option<&str>) {
 }
 
 impl Details {
+    /// The form of the index of a key.
+    #[must_use]
+    pub fn form_of_key(&self, is_primary: bool, key: &[String]) -> IndexForm {
+        let found = self.included.iter().find(|own| own.is_primary == is_primary && own.key == key);
+        IndexForm { included: found.map(|own| own.columns.clone()).unwrap_or_default(), ..IndexForm::plain(key) }
+    }
+
+    pub fn forget_key(&mut self, is_primary: bool, key: &[String]) {
+        self.included.retain(|own| own.is_primary != is_primary || own.key != key);
+    }
+
     fn rename_part(&mut self, from: &str, to: Option<&str>) {
         rekey(&mut self.indexes, from, to);
         rekey(&mut self.index_comments, from, to);
@@ -242,6 +265,16 @@ impl Constraints {
         let mut dropped = Vec::new();
         self.edit_details(|details| {
             rekey(&mut details.columns, name, to.map(String::as_str));
+            details.included.retain(|own| to.is_some() || !own.key.contains(name));
+            for own in &mut details.included {
+                match to {
+                    Some(to) => {
+                        let all = own.key.iter_mut().chain(&mut own.columns);
+                        all.filter(|column| column.as_str() == name).for_each(|column| column.clone_from(to));
+                    }
+                    None => own.columns.retain(|column| column != name),
+                }
+            }
             for (index, form) in &mut details.indexes {
                 for column in form.columns_mut().filter(|column| column.as_str() == name) {
                     match to {

@@ -154,7 +154,11 @@ impl ClusterState {
         let table = self.listed().find(|table| names_it(table));
         let mut functions = self.functions().iter().filter(|function| stays(&function.name));
         let function = functions.find(|function| EnumType::bound(&function.bindings).any(|id| id == own.id));
+        let policy = self.policies().find(|(table, _, policy)| {
+            stays(table) && policy.conditions().any(|condition| own.is_named_in(&condition.sql(str::to_owned)))
+        });
         column
+            .or(policy.map(|(table, name, _)| format!("policy {name} of table {table}")))
             .or(view.map(|view| format!("view {view}")))
             .or(table.map(|table| format!("an expression of table {}", table.name)))
             .or(function.map(|function| format!("function {}", function.name)))

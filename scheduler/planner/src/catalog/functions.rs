@@ -288,7 +288,7 @@ pub fn is_built_in(session: &SessionState, name: &str) -> bool {
 }
 
 /// The parameters as they are declared, with the text that `type_of` gives the type of each.
-pub(super) fn parameter_list(function: &Function, type_of: fn(&FunctionType) -> String) -> String {
+pub(super) fn parameter_list(function: &Function, type_of: &dyn Fn(&FunctionType) -> String) -> String {
     let each = function.parameters.iter().map(|parameter| match &parameter.name {
         Some(name) => format!("{} {}", quote_ident(name), type_of(&parameter.data_type)),
         None => type_of(&parameter.data_type),
@@ -313,7 +313,7 @@ pub fn definition(function: &Function, body: &str) -> String {
         "CREATE OR REPLACE FUNCTION {}.{}({})\n RETURNS {}\n LANGUAGE sql\n{options}{}AS {tag}${body}{tag}$\n",
         quote_ident(&function.name.schema),
         quote_ident(&function.name.table),
-        parameter_list(function, |data_type| data_type.sql.clone()),
+        parameter_list(function, &|data_type| data_type.sql.clone()),
         function.returns.sql,
         if options.is_empty() { "" } else { "\n" },
     )

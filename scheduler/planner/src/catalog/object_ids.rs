@@ -5,12 +5,13 @@ use ancho_common::{
     dialect::quoted,
     error::{Error, Refinement, Result},
     postgres::PgType,
-    sql_text::significant,
+    sql_text::{quoted_identifier, significant},
     text_types::ENUM_SCHEMA,
     walk::{Walk, walk_expressions_mut},
 };
 use ancho_control::state::{
-    ClusterState, EnumType, FoundSequence, Privilege, TEMPORARY_SCHEMA, TableName, functions::Bindings,
+    ClusterState, EnumType, FoundSequence, Privilege, TEMPORARY_SCHEMA, TableName,
+    functions::{Bindings, FunctionType},
 };
 use ancho_semantics::functions::{enums::Labels, quoting::quote_ident};
 use ancho_sql::{ast::sequence_calls, passes::reference_of};
@@ -48,7 +49,16 @@ pub(super) fn find_enum<'a>(
     }
 }
 
-/// The same in a session.
+/// If the name of a type is that of an enum or its array, the type as a function's signature stores it.
+#[must_use]
+pub fn enum_in_signature(state: &ClusterState, scope: &Scope, sql: &str) -> Option<FunctionType> {
+    let (element, brackets) = sql.strip_suffix("[]").map_or((sql, ""), |element| (element, "[]"));
+    let own = find_enum(state, scope, &TableReference::parse_str(element))?;
+    let sql = format!("{ENUM_SCHEMA}{}.{}{brackets}", own.id, quoted_identifier(&own.name.table));
+    Some(FunctionType { sql, oid: own.id + u32::from(!brackets.is_empty()) })
+}
+
+/// The same as [`find_enum`] in a session.
 #[must_use]
 pub fn enum_in(session: &SessionState, name: &TableReference) -> Option<Arc<EnumType>> {
     let topology = session.config().get_extension::<Topology>()?;

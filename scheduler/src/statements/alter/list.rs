@@ -16,7 +16,7 @@ use datafusion::{
 
 use super::{AlterTable, parse::Action};
 use crate::statements::{
-    indexes::tuning::Tuning,
+    indexes::{declared, tuning::Tuning},
     reading::{end, identifier, name, object, syntax, unreadable},
     roles::parse::role_spec,
 };
@@ -55,6 +55,7 @@ impl Further {
                 return Err(Error::unsupported("ALTER TABLE ALL is not supported; there are no tablespaces"));
             }
             let tree = further.read_all(parser)?;
+            further.actions.extend(declared::included(sql).into_iter().map(|own| Action::Tune(Tuning::Include(own))));
             Ok(tree.map(|tree| (Statement::Statement(Box::new(ast::Statement::AlterTable(tree))), further)))
         })
     }

@@ -281,11 +281,15 @@ async fn run_online(engine: &StatementContext, table: &Table, action: &Action, c
     let is_alone = engine.transaction().is_none();
     // Before cluster version 4, a transaction adds a column only to a new table, and without a copy.
     let fills = is_alone || engine.node().state().cluster_version() < ClusterVersion::V4;
+    let keeps_collation = |column: &NewColumn| {
+        super::indexes::declared::collation(&column.definition, engine.dialect()).is_some()
+            && engine.node().state().cluster_version() >= ClusterVersion::V4
+    };
     match action {
         Action::PartitionBy(_) | Action::ClusterBy(_) if !is_alone => return Err(super::transactional::not_undoable()),
         Action::PartitionBy(change) => change.run(engine, table, caller).boxed().await?,
         Action::ClusterBy(columns) => cluster_by(engine, &table.name, columns, caller).boxed().await?,
-        Action::AddColumn(column) if fills && column.can_be_added_online()? => {
+        Action::AddColumn(column) if fills && !keeps_collation(column) && column.can_be_added_online()? => {
             if engine.add_column((table.id, &table.name), column, caller).boxed().await? {
                 return Ok(Some(0));
             }

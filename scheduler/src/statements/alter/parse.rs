@@ -222,7 +222,6 @@ impl Action {
                 let mut column = ColumnDef { name, data_type, options: Vec::new() };
                 let using = using.and_then(|value| take_collation(&mut column, value));
                 options::check(std::slice::from_ref(&column))?;
-                column.options.clear();
                 Self::ChangeType { column, using: using.map(Box::new) }
             }
             AlterColumnOperation::SetDefault { value } => {

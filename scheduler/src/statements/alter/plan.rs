@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     alter::ColumnChange,
-    dialect::SqlDialect,
+    dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
     ids::{TableId, WriteId},
     partition::Partitioner,
@@ -13,11 +13,16 @@ use ancho_common::{
     table_options::TableOptions,
 };
 use ancho_control::state::{
-    ClusterState, Command, GenerationChange, KEY_NAME, Table, alter::keeps_values, details::IndexForm,
+    ClusterState, Command, GenerationChange, KEY_NAME, Table,
+    alter::keeps_values,
+    details::{Details, IndexForm},
 };
 use ancho_planner::catalog::aggregates::check_filters;
 use arrow::datatypes::Field;
-use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::DropBehavior};
+use datafusion::{
+    execution::SessionState,
+    logical_expr::sqlparser::ast::{ColumnDef, DropBehavior},
+};
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{
@@ -31,6 +36,7 @@ use crate::{
         names::{check_key_name, check_unused, no_constraint, stored_key_name},
         text,
     },
+    statements::indexes::declared,
     write::routes,
 };
 
@@ -126,7 +132,11 @@ impl Plan {
 
     async fn add(&mut self, session: &SessionState, state: &ClusterState, action: &Action) -> Result<()> {
         match action {
-            Action::AddColumn(column) => self.add_column(session, state, column).boxed().await,
+            Action::AddColumn(column) => {
+                let is_new = self.table().schema.0.index_of(&folded(&column.definition.name)).is_err();
+                self.add_column(session, state, column).boxed().await?;
+                if is_new { self.keep_collation(session, state, &column.definition) } else { Ok(()) }
+            }
             Action::DropColumn { name, if_exists: true, .. } if self.table().schema.0.index_of(name).is_err() => Ok(()),
             Action::DropColumn { name, behavior, .. } => {
                 let cascades = *behavior == Some(DropBehavior::Cascade);
@@ -141,7 +151,9 @@ impl Plan {
             }
             Action::RenameColumn { name, to } => self.rename_column(state, name, to),
             Action::ChangeType { column, using } => {
-                self.change_type(session, state, column, using.as_deref()).boxed().await
+                let plain = ColumnDef { options: Vec::new(), ..column.clone() };
+                self.change_type(session, state, &plain, using.as_deref()).boxed().await?;
+                self.keep_collation(session, state, column)
             }
             Action::DropNotNull(column) => self.drop_not_null(session, state, column),
             Action::Edit(edit) => match edit.command(session, state, self.table()).boxed().await? {
@@ -158,6 +170,24 @@ impl Plan {
                 Ok(())
             }
         }
+    }
+
+    fn keep_collation(&mut self, session: &SessionState, state: &ClusterState, column: &ColumnDef) -> Result<()> {
+        let (name, wanted) = (folded(&column.name), declared::collation(column, SqlDialect::of(session.config())));
+        self.edit_details(state, |details| details.columns.entry(name).or_default().collation = wanted)
+    }
+
+    /// Takes a command only if the details change, and the cluster version can store them.
+    fn edit_details(&mut self, state: &ClusterState, edit: impl FnOnce(&mut Details)) -> Result<()> {
+        let before = self.table().constraints()?;
+        let mut after = before.clone();
+        after.edit_details(edit)?;
+        if after == before || state.cluster_version() < ClusterVersion::V4 {
+            return Ok(());
+        }
+        let mut change = unchanged(state, self.table())?;
+        change.constraints = after;
+        self.take(Command::AlterConstraints(Box::new(change)))
     }
 
     pub(super) fn take(&mut self, command: Command) -> Result<()> {
@@ -347,6 +377,7 @@ impl Plan {
                 self.dropped_foreign_keys.push(dependent);
             }
         }
+        self.edit_details(state, |details| details.included.retain(|own| !own.is_primary))?;
         self.rewrite.table.params.remove(KEY_NAME);
         for column in std::mem::take(&mut self.rewrite.table.primary_key) {
             let field = Field::clone(Shape::of(self.table()).column(&column)?);
@@ -367,7 +398,10 @@ impl Plan {
             return Ok(());
         }
         let mut change = unchanged(state, table)?;
-        if change.constraints.named.remove(name).is_some() {
+        if let Some(dropped) = change.constraints.named.remove(name) {
+            if dropped.check.is_none() {
+                change.constraints.edit_details(|details| details.forget_key(false, &dropped.columns))?;
+            }
             if !change.constraints.indexes.contains_key(name) {
                 change.constraints.rename_part(name, None)?;
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Condition, Error, Refinement, Result},
     functions::vectorized::views::compact_batch,
-    sql_text::Text,
+    sql_text::{Text, quoted_identifier},
 };
 use ancho_control::state::{ClusterState, Table, lookup::existing};
 use ancho_frontend::caller::Caller;
@@ -28,7 +28,7 @@ use datafusion::{
 };
 use futures::FutureExt;
 
-use super::{Change, Form, folded, quoted, same_row::CTID, select_of};
+use super::{Change, Form, folded, same_row::CTID, select_of};
 use crate::{
     context::StatementContext,
     statements::effects::{Call, Effect},
@@ -148,7 +148,8 @@ fn call_for(qualifiers: &[Ident], from: &[TableWithJoins], session: &SessionStat
         None => tables.next().filter(|_| all.len() == 1),
     };
     let Some((table, name)) = found else { return Ok(None) };
-    let columns = key_of(table)?.into_iter().map(|column| format!("{}.{}", quoted(&name), quoted(&column)));
+    let columns =
+        key_of(table)?.into_iter().map(|column| format!("{}.{}", quoted_identifier(&name), quoted_identifier(&column)));
     let revision = Revision::of(table, &topology.staged).0;
     parsed(&format!("{ISSUE}('{revision}', {})", Vec::from_iter(columns).join(", "))).map(Some)
 }
@@ -255,7 +256,8 @@ impl StatementContext {
         if key.num_columns() != columns.len() {
             return Err(Error::invalid(format!("the ctid is not of table {name}")).refined(Refinement::WRONG_STATE));
         }
-        let equal = columns.iter().zip(values.len() + 1..).map(|(column, at)| format!("{} = ${at}", quoted(column)));
+        let equal =
+            columns.iter().zip(values.len() + 1..).map(|(column, at)| format!("{} = ${at}", quoted_identifier(column)));
         let by_key = change.with_condition(&Vec::from_iter(equal).join(" AND "))?;
         values.extend(key.columns().iter().cloned());
         let mut fields = parameters.map(|row| row.schema().fields().to_vec()).unwrap_or_default();

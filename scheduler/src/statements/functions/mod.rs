@@ -10,11 +10,12 @@ use ancho_common::{
     postgres::PgType,
     release::ClusterVersion,
     sql_text::quoted_identifier,
+    text_types::ENUM_SCHEMA,
 };
 use ancho_control::{
     raft::submit::propose_any,
     state::{
-        AddedCommand, AnyCommand, AnyWrapper, ClusterState, TableName,
+        AddedCommand, AnyCommand, AnyWrapper, ClusterState, EnumType, TableName,
         definitions::Step,
         functions::{Function, FunctionChange, Signature, no_function},
     },
@@ -23,6 +24,7 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{
     functions::{FunctionName, bind_calls, body, is_built_in, locate},
     names::Names,
+    object_ids::enum_in_signature,
     scope::Scope,
     views::ViewQuery,
 };
@@ -166,6 +168,15 @@ async fn creation(
     let mut written = body(&function.sql, true).map_err(|error| places.of_body(error, &function.sql))?;
     function.bindings = bind_calls(&mut written, state, &engine.scope());
     function.owner = engine.owner_of(&function.name)?;
+    let declared = function.parameters.iter_mut().map(|parameter| &mut parameter.data_type);
+    for data_type in declared.chain([&mut function.returns]) {
+        if let Some(own) = enum_in_signature(state, &engine.scope(), &data_type.sql) {
+            // The binding keeps the type from being dropped. That of an array type is the next, odd OID.
+            let id = (own.oid & !1).to_string();
+            function.bindings.insert(EnumType::binding(Some(ENUM_SCHEMA), &id), id);
+            *data_type = own;
+        }
+    }
     let mut types = Vec::from_iter(function.parameters.iter().map(|parameter| parameter.data_type.sql.clone()));
     let arguments = Vec::from_iter((0..types.len()).map(|at| format!("p{at}"))).join(", ");
     types.push(function.returns.sql.clone());
@@ -215,7 +226,14 @@ async fn oids(
     function: &Function,
     types: &[String],
 ) -> Result<Vec<u32>> {
-    if types.is_empty() { Ok(Vec::new()) } else { planned(engine, state, function, &nulls(types), NO_SCHEMA).await }
+    if types.is_empty() {
+        return Ok(Vec::new());
+    }
+    let enums = Vec::from_iter(types.iter().map(|sql| enum_in_signature(state, &engine.scope(), sql)));
+    let stored =
+        Vec::from_iter(types.iter().zip(&enums).map(|(sql, own)| own.as_ref().map_or(sql, |own| &own.sql).clone()));
+    let found = planned(engine, state, function, &nulls(&stored), NO_SCHEMA).await?;
+    Ok(found.into_iter().zip(enums).map(|(oid, own)| own.map_or(oid, |own| own.oid)).collect())
 }
 
 /// Plans a query in the dialect of a function, with one schema as its search path. Returns the OIDs of its types.

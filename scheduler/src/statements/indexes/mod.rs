@@ -1,5 +1,6 @@
 //! Statements about indexes, comments on them and on constraints, and clauses that only tune PostgreSQL.
 mod create;
+pub(super) mod declared;
 pub(super) mod tuning;
 
 use std::sync::Arc;

@@ -1,16 +1,18 @@
 //! Clauses that only tune PostgreSQL. Each gives a notice, and is stored if a dump would show it.
 use ancho_common::{
+    dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
     ignored::note,
     release::ClusterVersion,
     sql_text::significant,
 };
 use ancho_control::state::{
-    CONSTRAINTS, Constraints, NewTable, Table,
-    details::{Details, ReplicaIdentity},
+    CONSTRAINTS, Constraints, NewTable, Table, TableName,
+    details::{Details, Included, ReplicaIdentity},
 };
 use ancho_planner::distribute::topology::Topology;
 use ancho_sql::parse::statement::takes;
+use arrow::datatypes::Schema;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::sqlparser::{
     ast::{CreateTable, CreateTableOptions, Expr, Ident, SqlOption, Value},
@@ -18,6 +20,7 @@ use datafusion::logical_expr::sqlparser::{
     tokenizer::Token,
 };
 
+use super::declared;
 use crate::statements::reading::{bad_value, expected, is_at_end, name, parameters, value};
 
 const OF_INDEXES: [&str; 7] = [
@@ -40,6 +43,8 @@ const OF_TABLES: [&str; 7] = [
 ];
 /// Carries the word `UNLOGGED` through the syntax tree, as an option.
 const UNLOGGED: &str = "__ancho_unlogged";
+/// The same for the `INCLUDE` of keys, as JSON.
+const INCLUDED: &str = "__ancho_included";
 const MAX_STATISTICS: i32 = 10_000;
 
 type Parameters = Vec<(String, String)>;
@@ -59,6 +64,7 @@ pub(crate) enum Tuning {
     ClusterOn(Option<String>),
     ReplicaIdentity(Option<ReplicaIdentity>),
     Column(String, OfColumn),
+    Include(Included),
     /// It concerns something that does not exist here, such as a tablespace.
     Nothing,
 }
@@ -200,10 +206,8 @@ impl Tuning {
                 let error = Error::not_found(format!("index {index} of table {} does not exist", table.name));
                 Err(error.in_postgresql(Refinement::UnknownObject))
             }
-            Self::Column(column, _) if table.schema.0.column_with_name(column).is_none() => {
-                Err(Error::invalid(format!("table {} has no column {column}", table.name))
-                    .with(Condition::UnknownColumn))
-            }
+            Self::Column(column, _) => check_columns(&table.name, &table.schema.0, std::slice::from_ref(column)),
+            Self::Include(included) => check_columns(&table.name, &table.schema.0, &included.columns),
             _ => Ok(()),
         }
     }
@@ -223,8 +227,21 @@ impl Tuning {
                     OfColumn::Options(options) => options.apply(&mut tuning.options),
                 }
             }
+            Self::Include(included) => {
+                details.forget_key(included.is_primary, &included.key);
+                details.included.push(included.clone());
+            }
             Self::Nothing => {}
         }
+    }
+}
+
+fn check_columns(table: &TableName, schema: &Schema, columns: &[String]) -> Result<()> {
+    match columns.iter().find(|column| schema.column_with_name(column).is_none()) {
+        Some(column) => {
+            Err(Error::invalid(format!("table {table} has no column {column}")).with(Condition::UnknownColumn))
+        }
+        None => Ok(()),
     }
 }
 
@@ -264,10 +281,13 @@ impl OfColumn {
     }
 }
 
-/// Gives the notices of a `CREATE TABLE` that was parsed from `sql`, and keeps its `UNLOGGED` for [`take`].
+/// Gives the notices of a `CREATE TABLE` that was parsed from `sql`, and keeps its `UNLOGGED` and `INCLUDE` for [`take`].
 pub(crate) fn prepare(create: &mut CreateTable, sql: &str) {
-    if significant(sql).nth(1).is_some_and(|word| word.is("unlogged")) {
-        let mark = SqlOption::KeyValue { key: Ident::new(UNLOGGED), value: Expr::value(Value::Boolean(true)) };
+    let is_unlogged = significant(sql).nth(1).is_some_and(|word| word.is("unlogged"));
+    let included = declared::included(sql).into_iter().filter_map(|own| serde_json::to_string(&own).ok());
+    let included = included.map(|json| (INCLUDED, Value::SingleQuotedString(json)));
+    for (key, value) in is_unlogged.then_some((UNLOGGED, Value::Boolean(true))).into_iter().chain(included) {
+        let mark = SqlOption::KeyValue { key: Ident::new(key), value: Expr::value(value) };
         match &mut create.table_options {
             CreateTableOptions::With(options) => options.push(mark),
             none @ CreateTableOptions::None => *none = CreateTableOptions::With(vec![mark]),
@@ -284,13 +304,24 @@ fn parameter(option: &SqlOption) -> Option<(String, String)> {
     Some((key.value.to_lowercase(), value.to_string().trim_matches('\'').to_lowercase()))
 }
 
+fn carried(option: &SqlOption) -> Option<Included> {
+    let SqlOption::KeyValue { value: Expr::Value(json), .. } = option else { return None };
+    serde_json::from_str(&json.value.clone().into_string()?).ok()
+}
+
 /// Takes the tuning out of a `CREATE TABLE`.
-pub(crate) fn take(create: &mut CreateTable) -> Details {
+pub(crate) fn take(create: &mut CreateTable, dialect: SqlDialect) -> Details {
     let mut details = Details::default();
+    for column in &create.columns {
+        if let Some(name) = declared::collation(column, dialect) {
+            details.columns.entry(folded(&column.name)).or_default().collation = Some(name);
+        }
+    }
     if let CreateTableOptions::With(options) = &mut create.table_options {
         options.retain(|option| {
             match parameter(option) {
                 Some((name, _)) if name == UNLOGGED => details.is_unlogged = true,
+                Some((name, _)) if name == INCLUDED => details.included.extend(carried(option)),
                 Some((name, value)) if is_of_tables(&name) => {
                     Options::Set(vec![(name, value)]).apply(&mut details.options);
                 }
@@ -304,6 +335,7 @@ pub(crate) fn take(create: &mut CreateTable) -> Details {
 
 /// Keeps what [`take`] found with a new table, from the cluster version on that can store it.
 pub(crate) fn store(session: &SessionState, details: Details, table: &mut NewTable) -> Result<()> {
+    details.included.iter().try_for_each(|own| check_columns(&table.name, &table.schema.0, &own.columns))?;
     let topology = session.config().get_extension::<Topology>();
     if details == Details::default() || topology.is_none_or(|own| own.state.cluster_version() < ClusterVersion::V4) {
         return Ok(());

@@ -210,6 +210,13 @@ impl Run<'_> {
             let kind = if state.view(&view).is_some() { "VIEW" } else { "MATERIALIZED VIEW" };
             self.run_sql(&format!("DROP {kind} IF EXISTS {} CASCADE", view.quoted())).await?;
         }
+        for function in state.functions().iter().filter(|found| EnumType::bound(&found.bindings).any(|id| id == own.id))
+        {
+            self.engine.request.notices.add(format!("drop cascades to function {}", function.name));
+            let types = Vec::from_iter(function.parameters.iter().map(|parameter| parameter.data_type.sql.as_str()));
+            self.run_sql(&format!("DROP FUNCTION IF EXISTS {}({}) CASCADE", function.name.quoted(), types.join(", ")))
+                .await?;
+        }
         for (table, columns) in tables.iter().filter(|(table, _)| !table.is_materialized_view()) {
             for column in columns {
                 self.engine.request.notices.add(format!("drop cascades to column {column} of table {}", table.name));

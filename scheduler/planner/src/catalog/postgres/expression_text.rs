@@ -8,8 +8,31 @@ use ancho_common::{
 
 const CLOCKS: [&str; 5] = ["CURRENT_TIMESTAMP", "CURRENT_DATE", "CURRENT_TIME", "LOCALTIMESTAMP", "LOCALTIME"];
 
+/// The words that continue the name of a type.
+const TYPE_WORDS: [&str; 6] = ["PRECISION", "VARYING", "WITH", "WITHOUT", "TIME", "ZONE"];
+
 /// An expression without the spellings that storing it has added.
 pub(super) fn plain(sql: &str) -> String {
+    with_plain_types(&without_additions(sql))
+}
+
+/// Writes the types after `::` in lower case.
+fn with_plain_types(sql: &str) -> String {
+    let (mut text, mut is_in_type) = (String::new(), false);
+    for token in Scanner::DEFAULT.tokens(sql) {
+        let is_word = token.kind == Kind::Word;
+        let is_type = is_word && (text.ends_with("::") || (is_in_type && TYPE_WORDS.contains(&token.text)));
+        match token.text {
+            "VARCHAR" if is_type => text.push_str("character varying"),
+            word if is_type => text.push_str(&word.to_ascii_lowercase()),
+            other => text.push_str(other),
+        }
+        is_in_type = is_type || (is_in_type && token.text == " ");
+    }
+    text
+}
+
+fn without_additions(sql: &str) -> String {
     let numeric = format!("NUMERIC(76,{NUMERIC_SCALE})");
     let (mut text, mut from) = (String::new(), 0);
     for token in Scanner::DEFAULT.tokens(sql).filter(|token| token.kind != Kind::Quoted) {
@@ -48,6 +71,8 @@ pub(super) fn of_default(sql: &str, column: PgType, enum_name: Option<String>) -
         "TRUE" | "FALSE" | "NOW()" => sql.to_ascii_lowercase(),
         clock if CLOCKS.contains(&clock) => upper.clone(),
         _ if sql.starts_with('-') && sql.parse::<i32>().is_ok() => format!("'{sql}'::integer"),
+        _ if sql.parse::<i32>().is_err() && sql.parse::<i64>().is_ok() => format!("'{sql}'::bigint"),
+        _ if sql.starts_with('-') && sql.contains('.') && sql.parse::<f64>().is_ok() => format!("'{sql}'::numeric"),
         _ => of_string(sql, column, enum_name).unwrap_or_else(|| sql.to_owned()),
     }
 }

@@ -4,6 +4,7 @@
 mod access_lists;
 pub mod connection;
 mod dead_branches;
+mod deparse;
 mod dependencies;
 mod enums;
 mod expression_text;

@@ -217,14 +217,36 @@ impl Catalog {
         self.details.get(&constraint.table)?.constraint_comments.get(&constraint.name).map(String::as_str)
     }
 
+    pub fn check_text(&self, constraint: &Constraint, sql: &str, is_pretty: bool) -> String {
+        let deparsed = self.relations.get(&constraint.table).and_then(|table| self.deparsed(table, sql, is_pretty));
+        deparsed.unwrap_or_else(|| if is_pretty { sql.to_owned() } else { format!("({sql})") })
+    }
+
+    /// The text of a column's default or generation expression.
+    pub fn expression_of(&self, table: &Relation, column: &Column) -> Option<String> {
+        let deparsed = column.generated.as_ref().and_then(|sql| self.deparsed(table, sql, false));
+        deparsed.or_else(|| column.expression().cloned())
+    }
+
+    /// The collation that a column of strings was declared with.
+    pub fn declared_collation(&self, table: &Relation, column: &Column) -> Option<&str> {
+        let name = self.details.get(&table.oid)?.columns.get(&column.name)?.collation.as_deref();
+        name.filter(|_| collation(column.pg_type) != 0 && column.enum_type.is_none())
+    }
+
     pub fn constraint_definition(&self, constraint: &Constraint, is_pretty: bool) -> String {
         let columns = listed(constraint.columns.iter());
         let validity = if constraint.is_validated { "" } else { " NOT VALID" };
+        let included = match self.relations.get(&constraint.index).map(|index| &index.kind) {
+            Some(Kind::Index { form, .. }) if !form.included.is_empty() => {
+                format!(" INCLUDE ({})", listed(form.included.iter()))
+            }
+            _ => String::new(),
+        };
         match &constraint.rule {
-            Rule::PrimaryKey => format!("PRIMARY KEY ({columns})"),
-            Rule::Unique => format!("UNIQUE ({columns})"),
-            Rule::Check(sql) if is_pretty => format!("CHECK ({sql}){validity}"),
-            Rule::Check(sql) => format!("CHECK (({sql})){validity}"),
+            Rule::PrimaryKey => format!("PRIMARY KEY ({columns}){included}"),
+            Rule::Unique => format!("UNIQUE ({columns}){included}"),
+            Rule::Check(sql) => format!("CHECK ({}){validity}", self.check_text(constraint, sql, is_pretty)),
             Rule::ForeignKey { parent, key } => {
                 let (parent, referenced) = (self.short_name(&self.relations[parent]), listed(key.referenced.iter()));
                 format!("FOREIGN KEY ({columns}) REFERENCES {parent}({referenced}){}", clauses(key))

@@ -1,5 +1,5 @@
 //! The rows of `pg_catalog`. Tables that are not named here have none.
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use ancho_common::postgres::{Base, PgType};
 use ancho_control::state::{
@@ -27,6 +27,11 @@ pub(super) const UTF8: i64 = 6;
 pub(super) const COLLATIONS: [(u32, &str, char); 4] =
     [(100, "default", 'd'), (950, "C", 'c'), (951, "POSIX", 'c'), (962, "ucs_basic", 'c')];
 
+/// Another one is listed while a column declares it, so that a dump names it. It compares bytes too.
+fn collation_oid(name: &str) -> u32 {
+    COLLATIONS.iter().find(|own| own.1 == name).map_or_else(|| hashed_oid("collation", 0, name), |own| own.0)
+}
+
 pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
     match table {
         "pg_am" => {
@@ -39,7 +44,10 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
         "pg_attribute" => attributes(catalog, rows),
         "pg_class" => classes(catalog, rows),
         "pg_collation" => {
-            for (oid, name, provider) in COLLATIONS {
+            let tunings = catalog.details.values().flat_map(|details| details.columns.values());
+            let declared =
+                tunings.filter_map(|tuning| tuning.collation.as_deref()).map(|name| (collation_oid(name), name, 'c'));
+            for (oid, name, provider) in declared.chain(COLLATIONS).collect::<BTreeSet<_>>() {
                 row!(rows, oid: oid, collname: name, collnamespace: PG_CATALOG_OID, collowner: DATABASE_OWNER,
                     collprovider: provider, collisdeterministic: true, collencoding: -1_i32);
             }
@@ -190,7 +198,8 @@ fn attributes(catalog: &Catalog, rows: &mut Rows) {
                 attstorage: tuning.and_then(|tuning| tuning.storage).unwrap_or_else(|| storage(pg_type)),
                 attnotnull: column.not_null, atthasdef: column.expression().is_some(),
                 attidentity: identity, attgenerated: if column.generated.is_some() { "s" } else { "" },
-                attacl: grants.column_list(relation, column), attislocal: true, attcollation: collation(pg_type));
+                attacl: grants.column_list(relation, column), attislocal: true,
+                attcollation: catalog.declared_collation(relation, column).map_or(collation(pg_type), collation_oid));
         }
     }
 }
@@ -198,7 +207,8 @@ fn attributes(catalog: &Catalog, rows: &mut Rows) {
 fn defaults(catalog: &Catalog, rows: &mut Rows) {
     for (oid, relation) in &catalog.relations {
         for (at, column) in relation.columns.iter().enumerate() {
-            if let Some(sql) = column.expression().filter(|_| catalog.sees_column(relation, column)) {
+            if let Some(sql) = catalog.expression_of(relation, column).filter(|_| catalog.sees_column(relation, column))
+            {
                 row!(rows, oid: hashed_oid("default", *oid, &column.name), adrelid: *oid, adnum: at + 1, adbin: sql);
             }
         }
@@ -225,7 +235,7 @@ fn constraints(catalog: &Catalog, rows: &mut Rows) {
             conislocal: true, connoinherit: check.is_none(),
             conkey: table.positions(&constraint.columns),
             confkey: foreign.map(|(parent, key)| parent.positions(&key.referenced)),
-            conbin: check.map(|sql| format!("({sql})")));
+            conbin: check.map(|sql| catalog.check_text(constraint, sql, false)));
     }
 }
 

@@ -89,9 +89,11 @@ impl Catalog {
                 }
             }
         }
+        let mut details = declared.details()?;
+        details.included.retain(|own| self.sees_columns(&table.name, &own.columns));
         if !table.primary_key.is_empty() && self.sees_columns(&table.name, &table.primary_key) {
             let (name, columns) = (table.key_name(), table.primary_key.clone());
-            let index = self.add_index(&new, &name, IndexForm::plain(&columns), Some(Rule::PrimaryKey));
+            let index = self.add_index(&new, &name, details.form_of_key(true, &columns), Some(Rule::PrimaryKey));
             self.add_constraint(Constraint {
                 name,
                 table: oid,
@@ -103,7 +105,7 @@ impl Catalog {
             });
         }
         // `CREATE UNIQUE INDEX` is stored as an index and a constraint of one name.
-        self.details.insert(oid, declared.details()?);
+        self.details.insert(oid, details.clone());
         let forms = declared.index_forms()?;
         for (name, form) in &forms {
             let expressions = form.keys.iter().map(|key| &key.value).chain(&form.predicate);
@@ -129,9 +131,10 @@ impl Catalog {
             let (rule, index) = match stored.check {
                 Some(sql) => (Rule::Check(plain(unwrapped(&written(&sql)))), 0),
                 None if forms.contains_key(&name) => continue,
-                None => {
-                    (Rule::Unique, self.add_index(&new, &name, IndexForm::plain(&stored.columns), Some(Rule::Unique)))
-                }
+                None => (
+                    Rule::Unique,
+                    self.add_index(&new, &name, details.form_of_key(false, &stored.columns), Some(Rule::Unique)),
+                ),
             };
             let (columns, is_validated) = (stored.columns, stored.validated);
             self.add_constraint(Constraint { name, table: oid, columns, index, is_validated, is_enforced: true, rule });

@@ -1,5 +1,5 @@
 //! Functions in the language SQL, as PostgreSQL's catalog shows them.
-use ancho_common::{dialect::SqlDialect, error::Result, postgres::PgType};
+use ancho_common::{dialect::SqlDialect, error::Result, postgres::PgType, text_types::ENUM_SCHEMA};
 use ancho_control::state::functions::{Function, FunctionType, Volatility};
 
 use super::{
@@ -7,7 +7,10 @@ use super::{
     provider::{Rows, row},
     value::Value,
 };
-use crate::catalog::functions;
+use crate::catalog::{
+    functions,
+    object_ids::{name_outside_public, with_names},
+};
 
 /// The OID of the language SQL.
 pub(super) const SQL: u32 = 14;
@@ -19,7 +22,19 @@ fn type_name(data_type: &FunctionType) -> String {
 /// As `information_schema` names it.
 pub(in crate::catalog) fn standard_type_name(data_type: &FunctionType) -> String {
     let is_array = PgType::from_oid(data_type.oid).is_some_and(|pg_type| pg_type.category() == 'A');
-    if is_array { "ARRAY".to_owned() } else { type_name(data_type) }
+    let is_enum = data_type.sql.starts_with(ENUM_SCHEMA);
+    if is_array || (is_enum && data_type.sql.ends_with("[]")) {
+        "ARRAY".to_owned()
+    } else if is_enum {
+        "USER-DEFINED".to_owned()
+    } else {
+        type_name(data_type)
+    }
+}
+
+/// Signatures store enum types by their IDs.
+fn with_type_names(catalog: &Catalog, sql: &str) -> String {
+    with_names(&catalog.state, sql, &|name| catalog.type_name(name), &name_outside_public)
 }
 
 /// Their rows of `pg_proc`.
@@ -43,7 +58,11 @@ pub(super) fn fill(catalog: &Catalog, rows: &mut Rows) {
 }
 
 fn described(catalog: &Catalog, oid: &Value, text: fn(&Function) -> String) -> Result<Value> {
-    Ok(oid.oid().and_then(|oid| catalog.functions.get(&oid)).map(|function| text(function)).into())
+    Ok(oid
+        .oid()
+        .and_then(|oid| catalog.functions.get(&oid))
+        .map(|function| with_type_names(catalog, &text(function)))
+        .into())
 }
 
 pub(super) fn definition(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
@@ -55,7 +74,7 @@ pub(super) fn result(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
 }
 
 pub(super) fn parameters(catalog: &Catalog, arguments: &[Value]) -> Result<Value> {
-    described(catalog, &arguments[0], |function| functions::parameter_list(function, type_name))
+    described(catalog, &arguments[0], |function| functions::parameter_list(function, &type_name))
 }
 
 /// All other functions are in `pg_catalog`.

@@ -124,7 +124,9 @@ fn columns(catalog: &Catalog, relation: &Relation, rows: &mut Rows) {
             identity_minimum: sequence.map(|sequence| sequence.min.to_string()),
             identity_cycle: yes(sequence.is_some_and(|sequence| sequence.cycle)),
             is_generated: if column.generated.is_some() { "ALWAYS" } else { "NEVER" },
-            generation_expression: column.generated.as_ref(), is_updatable: yes(is_writable(relation)));
+            collation_name: catalog.declared_collation(relation, column),
+            generation_expression: column.generated.as_ref().and_then(|_| catalog.expression_of(relation, column)),
+            is_updatable: yes(is_writable(relation)));
     }
 }
 
@@ -146,7 +148,8 @@ fn of_constraints(view: &str, catalog: &Catalog, rows: &mut Rows) {
                 constraint_type: kind, is_deferrable: yes(is_deferrable), initially_deferred: yes(is_deferred),
                 enforced: yes(constraint.is_enforced), nulls_distinct: matches!(rule, Rule::Unique).then_some("YES")),
             ("check_constraints", Rule::Check(sql)) => row!(rows, constraint_catalog: CATALOG,
-                constraint_schema: schema, constraint_name: name, check_clause: format!("(({sql}))")),
+                constraint_schema: schema, constraint_name: name,
+                check_clause: format!("({})", catalog.check_text(constraint, sql, false))),
             ("referential_constraints", Rule::ForeignKey { key, .. }) => row!(rows, constraint_catalog: CATALOG,
                 constraint_schema: schema, constraint_name: name, unique_constraint_catalog: CATALOG,
                 unique_constraint_schema: &used_table.schema,
