@@ -363,6 +363,7 @@ impl Scheduler {
         crate::write::open_work::OpenWork::serve(engine.writer().clone(), &calls);
         let (publisher, locks) = (engine.publisher().clone(), Arc::clone(&engine.locks));
         let transactions = engine.transactions.clone();
+        crate::statements::locks::tables::serve(transactions.clone(), Arc::clone(&locks), &calls);
 
         if options.metrics.is_some() {
             snapshot::metrics::describe();

@@ -27,6 +27,7 @@ impl StatementContext {
         operation: Operation,
     ) -> Result<Outcome> {
         self.check_owner(transaction)?;
+        transaction.note_session(self.request.session.as_ref());
         // Only this may follow a failure.
         if sql.verb() == Verb::Rollback
             && let Some(Ok(SessionCommand::RollBackTo(name))) = SessionCommand::parse(sql)

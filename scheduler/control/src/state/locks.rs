@@ -157,12 +157,10 @@ impl Locks {
         &self.leases
     }
 
-    /// The granted locks of tables that conflict with a mode.
+    /// The locks of tables that conflict with a mode, granted or awaited.
     pub fn on_tables(&self, mode: LockMode) -> impl Iterator<Item = (TableId, &Lock)> {
         self.queue.iter().filter_map(move |lock| match lock.request.target {
-            LockTarget::Table(table) if lock.is_granted() && lock.request.mode.conflicts_with(mode) => {
-                Some((table, lock))
-            }
+            LockTarget::Table(table) if lock.request.mode.conflicts_with(mode) => Some((table, lock)),
             _ => None,
         })
     }
@@ -174,7 +172,8 @@ impl Locks {
         request: Option<&'a str>,
     ) -> impl Iterator<Item = (TableId, &'a Lock)> {
         let is_allowed = move |lock: &Lock| request.is_some() && lock.commit.as_deref() == request;
-        self.on_tables(LockMode::RowExclusive).filter(move |(table, lock)| tables.contains(table) && !is_allowed(lock))
+        let granted = self.on_tables(LockMode::RowExclusive).filter(|(_, lock)| lock.is_granted());
+        granted.filter(move |(table, lock)| tables.contains(table) && !is_allowed(lock))
     }
 
     /// What the request at a place in the queue waits for: holders, and waiters before it.

@@ -1,8 +1,8 @@
 //! `LOCK TABLE`, and the waits of other statements for it.
 //!
-//! Unlike in PostgreSQL, a statement takes the lock that it implies only if another session holds a conflicting one. So
-//! statements cost nothing more while no table is locked, and `LOCK TABLE` does not wait for open writes: their commits
-//! wait for it.
+//! Unlike in PostgreSQL, a statement takes the lock that it implies only if another session holds or awaits a conflicting
+//! one. So statements cost nothing more while no table is locked. `LOCK TABLE` first has every scheduler take those of its
+//! open writes. A write that this misses waits at its commit.
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
     sync::Arc,
@@ -12,6 +12,8 @@ use std::{
 use ancho_common::{
     error::{Error, Refinement, Result},
     ids::TableId,
+    node_calls::{NodeCalls, decode, encode},
+    release::ClusterVersion,
     sql_text::{Group, Text, Verb},
 };
 use ancho_control::state::{
@@ -22,13 +24,23 @@ use ancho_control::state::{
 use ancho_planner::catalog::{names::Names, object_name};
 use ancho_sql::parse::statement::{expect, simple, table, takes};
 use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser, tokenizer::Token};
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt, future::join};
 
 use super::{Scope, Taken};
-use crate::{context::StatementContext, locks::owner, permit::Need, statements::dml};
+use crate::{
+    context::StatementContext,
+    locks::{Locks, owner},
+    permit::Need,
+    statements::dml,
+    write::transaction::Transactions,
+};
 
 /// How long `LOCK TABLE` waits for the other schedulers to learn of it. The writes of a slower one wait at their commits.
 const ANNOUNCEMENT_WAIT: Duration = Duration::from_millis(500);
+
+const LIST_WRITES_CALL: &str = "ListWrites";
+/// How long `LOCK TABLE` waits for another scheduler to take the locks of its open writes.
+const LIST_WRITES_WAIT: Duration = Duration::from_secs(2);
 
 /// Longer ones before their prefixes.
 const MODES: [(&str, LockMode); 8] = [
@@ -73,6 +85,17 @@ impl LockTables {
         }
         Ok(Self { names, mode, waits: !takes(parser, "NOWAIT") })
     }
+}
+
+/// Answers the `LOCK TABLE` of other schedulers.
+pub(crate) fn serve(transactions: Transactions, locks: Arc<Locks>, calls: &NodeCalls) {
+    calls.serve(LIST_WRITES_CALL, move |body| {
+        let (transactions, locks) = (transactions.clone(), Arc::clone(&locks));
+        Box::pin(async move {
+            transactions.list_writes(&locks, decode::<TableId>(&body)?).await;
+            encode(&())
+        })
+    });
 }
 
 /// The table of this name, or those that the view of this name reads.
@@ -138,6 +161,9 @@ impl StatementContext {
                 };
                 // A dump takes weak locks one by one, and must keep its snapshot.
                 let renews = mode.conflicts_with(LockMode::RowExclusive) || self.is_locked(&state, id, *mode);
+                if mode.conflicts_with(LockMode::RowExclusive) && state.cluster_version() >= ClusterVersion::V4 {
+                    self.list_writes(id).boxed().await?;
+                }
                 let taken = self.take_lock((LockTarget::Table(id), *mode), Scope::Transaction, *waits).await?;
                 if taken == Taken::Not {
                     let text = format!("table {name} is locked by another session");
@@ -154,6 +180,13 @@ impl StatementContext {
             self.peers().serving(ANNOUNCEMENT_WAIT).await;
         }
         Ok(0)
+    }
+
+    /// Has the open transactions of all schedulers take the locks that their changes of a table imply.
+    async fn list_writes(&self, table: TableId) -> Result<()> {
+        let others = self.peers().call_others(LIST_WRITES_CALL, &encode(&table)?, LIST_WRITES_WAIT);
+        join(self.transactions.list_writes(&self.locks, table), others.count()).await;
+        Ok(())
     }
 
     /// The newest tables, unless the transaction has its own.
@@ -187,11 +220,13 @@ impl StatementContext {
         Ok(())
     }
 
-    /// The tables that other sessions have locked against a mode.
+    /// The tables that other sessions have locked against a mode, or wait to. No transaction queues for a table that it has
+    /// changed, since the waiter may not know of that.
     fn locked_by_others(&self, state: &ClusterState, mode: LockMode) -> BTreeSet<TableId> {
         let is_own = |session| self.lock_owner().is_some_and(|own| owner(&own) == session);
         let others = state.locks().on_tables(mode).filter(|(_, lock)| !is_own(lock.request.session));
-        others.map(|(table, _)| table).collect()
+        let has_changed = |table: TableId| self.transaction().is_some_and(|own| own.has_changed(table));
+        others.filter(|(table, lock)| lock.is_granted() || !has_changed(*table)).map(|(table, _)| table).collect()
     }
 
     fn is_locked(&self, state: &ClusterState, table: TableId, mode: LockMode) -> bool {
@@ -263,8 +298,8 @@ impl StatementContext {
         let mut has_waited = false;
         for (table, mode) in modes {
             if self.is_locked(&self.node().state(), table, mode) {
-                self.take_lock((LockTarget::Table(table), mode), Scope::Transaction, true).await?;
-                has_waited = true;
+                let taken = self.take_lock((LockTarget::Table(table), mode), Scope::Transaction, true).await?;
+                has_waited |= taken == Taken::Now;
             }
         }
         Ok(has_waited)

@@ -15,7 +15,7 @@ const MAX_SAVEPOINTS: usize = 1000;
 #[derive(Debug, Clone)]
 pub(super) struct Savepoint {
     name: String,
-    own: OwnWrites,
+    pub(super) own: OwnWrites,
     rows: u64,
     read_only: Option<bool>,
     displaced: Displaced,
