@@ -211,7 +211,7 @@ const PLACES: &[&str] = &[
     "CREATE OR REPLACE VIEW IF NOT EXISTS ^w AS SELECT 1",
     "CREATE INDEX i ON m (id) INCLUDE (^nope)",
     "CREATE INDEX i ON m (id) WHERE ^nope > 1",
-    "CREATE UNIQUE INDEX i ON ^m (lower(name))",
+    "CREATE UNIQUE INDEX i ON ^m (name) NULLS NOT DISTINCT",
     "CREATE INDEX i ON m USING ^nope (id)",
     // Clauses of a query.
     "INSERT INTO k\n^SELECT id, id FROM m FOR UPDATE NOWAIT",

@@ -161,8 +161,11 @@ fn definition(state: &ClusterState, table: &Table, states_local: bool) -> Result
         text += &format!("\nCLUSTER BY ({})", identifiers(&cluster_by));
     }
     // These only name what the option `indexes` lists. A unique index also has its constraint among the elements.
-    for (name, form) in &table.constraints()?.index_forms()? {
-        text += &format!(";\nCREATE INDEX {} ON {} {}", identifier(name), qualified(&table.name), index_form(form));
+    let constraints = table.constraints()?;
+    for (name, form) in &constraints.index_forms()? {
+        let is_computed = constraints.named.get(name).is_some_and(|own| own.computed_keys().is_some());
+        let kind = if is_computed { "UNIQUE INDEX" } else { "INDEX" };
+        text += &format!(";\nCREATE {kind} {} ON {} {}", identifier(name), qualified(&table.name), index_form(form));
     }
     Ok(match &table.dataset {
         None => text,

@@ -30,7 +30,8 @@ use tokio::time::Instant;
 
 use super::{
     WriteKind, Writer,
-    expressions::{Evaluator, INPUT, of_one_row},
+    computed_keys::ComputedKeys,
+    expressions::{Evaluator, INPUT, matching, of_one_row},
     fitting::Fitting,
     generated::Generator,
     keys::SeenKeys,
@@ -53,7 +54,7 @@ async fn conditions(
 ) -> Result<Vec<(Arc<dyn PhysicalExpr>, String)>> {
     let (mut violations, mut conditions) = (Vec::new(), Vec::new());
     for (name, constraint) in constraints {
-        if let Some(condition) = &constraint.check {
+        if let Some(condition) = constraint.check.as_ref().filter(|_| !constraint.is_unique()) {
             let error = dialect.reported(check_violation(table, name, condition, constraint));
             // Another SQLSTATE than that of a `CHECK` reaches the tasks in the error's mark.
             violations.push(if error.condition == Some(Condition::CheckViolation) {
@@ -79,7 +80,7 @@ pub(super) struct Guard {
     pub(super) generator: Option<(Box<Generator>, Fitting)>,
     pub(super) checks: RowChecks,
     /// Of a write that replaces all rows: these only have to differ from each other.
-    seen: Vec<(String, Vec<String>, SeenKeys)>,
+    seen: Vec<(String, Constraint, Option<ComputedKeys>, SeenKeys)>,
     /// Of any other write: they are compared with the stored rows once they are staged.
     pub(super) keys: Option<WrittenKeys>,
     /// Of a write that is delivered to a source later.
@@ -118,10 +119,12 @@ impl Writer {
         guard.checks.conditions.extend(checks);
         let unique = enforced(table, &constraints);
         if kind.overwrites() || kind.fills() {
-            for (name, columns) in unique {
-                let pool = &session.runtime_env().memory_pool;
-                let seen = SeenKeys::new(&table.schema.0, std::slice::from_ref(&columns), pool)?;
-                guard.seen.push((name, columns, seen));
+            for (name, unique) in unique {
+                let computed = Box::pin(ComputedKeys::of(&session, columns, &unique)).await?;
+                let schema = computed.as_ref().map_or(columns, |keys| &keys.schema);
+                let names = key_names(&unique, computed.as_ref());
+                let seen = SeenKeys::new(schema, &[names], &session.runtime_env().memory_pool)?;
+                guard.seen.push((name, unique, computed, seen));
             }
         } else if !unique.is_empty() {
             let keys = WrittenKeys::new(table, self.unique_scope(table, &unique)?, unique);
@@ -141,7 +144,7 @@ impl Writer {
         dialect: SqlDialect,
     ) -> Result<Option<Guard>> {
         let constraints: Vec<(String, Constraint)> = table.constraints()?.named.into_iter().collect();
-        if constraints.iter().all(|(_, constraint)| constraint.check.is_none()) && !labels::has_enums(columns) {
+        if constraints.iter().all(|(_, constraint)| constraint.is_unique()) && !labels::has_enums(columns) {
             return Ok(None);
         }
         let (session, _running) = self.sessions()?.open(view, PlanOptions::default())?;
@@ -156,14 +159,15 @@ impl Writer {
         Self { seen: Some((state, reads)), ..self.clone() }
     }
 
-    /// Fails if the rows of `table` with those that are `staged` violate a constraint. Only rows that pass `filter` are read.
+    /// Fails if the rows of `table` with those that are `staged` violate a constraint. With `written` rows, only their
+    /// duplicates are searched.
     pub(crate) async fn verify(
         &self,
         table: &Arc<Table>,
         staged: &Arc<StagedWrites>,
         name: &str,
         constraint: &Constraint,
-        filter: Option<Expr>,
+        written: Option<&[RecordBatch]>,
         workload: Workload,
     ) -> Result<()> {
         let (mut options, deadline) = (PlanOptions::default(), Instant::now() + self.partition_wait);
@@ -174,7 +178,7 @@ impl Writer {
                 session.config_mut().set_extension(Arc::clone(reads));
             }
             let attempt = Box::new(Attempt::new(session, running));
-            let verified = Box::pin(find_violation(&attempt, (&state, table), name, constraint, filter.clone())).await;
+            let verified = Box::pin(find_violation(&attempt, (&state, table), name, constraint, written)).await;
             let Err(failure) = verified else { return Ok(()) };
             drop(attempt);
             // A transaction or an ingestion cannot run again once its rows are sealed.
@@ -189,14 +193,20 @@ impl Writer {
     }
 }
 
+fn key_names(unique: &Constraint, computed: Option<&ComputedKeys>) -> Vec<String> {
+    computed.map_or_else(|| unique.columns.clone(), ComputedKeys::names)
+}
+
 async fn find_violation(
     attempt: &Attempt,
     (state, table): (&ClusterState, &Arc<Table>),
     name: &str,
     constraint: &Constraint,
-    filter: Option<Expr>,
+    written: Option<&[RecordBatch]>,
 ) -> PlanResult<()> {
-    let Constraint { columns, check, .. } = constraint;
+    let computed = Box::pin(ComputedKeys::of(attempt.session(), &table.schema.0, constraint)).await?;
+    let columns = &key_names(constraint, computed.as_ref());
+    let check = constraint.check.as_ref().filter(|_| computed.is_none());
     let stored = provider_as_source(drafts::provider(state, table)?);
     let rows = LogicalPlanBuilder::scan(TableReference::bare(INPUT), stored, None)?;
     let violations = match check {
@@ -206,8 +216,19 @@ async fn find_violation(
             rows.filter(holds.unalias().is_false())?.project([lit(1_i64)])?
         }
         None => {
-            let complete = columns.iter().map(|column| ident(column).is_not_null()).reduce(Expr::and);
-            rows.filter(filter.or(complete).unwrap_or_else(|| lit(true)))?
+            let filter = match (written, &computed) {
+                (None, _) => columns.iter().map(|column| ident(column).is_not_null()).reduce(Expr::and),
+                (Some(written), None) => matching(columns, written)?,
+                (Some(written), Some(keys)) => {
+                    matching(columns, &written.iter().map(|rows| keys.evaluate(rows)).collect::<Result<Vec<_>>>()?)?
+                }
+            };
+            let Some(filter) = filter else { return Ok(()) };
+            let rows = match &computed {
+                Some(keys) => rows.project(keys.projection())?,
+                None => rows,
+            };
+            rows.filter(filter)?
                 .aggregate(columns.iter().map(ident), [count(lit(1_i64)).alias(COPIES)])?
                 .filter(ident(COPIES).gt(lit(1_i64)))?
         }
@@ -233,7 +254,7 @@ impl Guard {
     /// Takes the keys that tasks have listed, in place of their rows.
     pub(super) fn admit_delegated(&mut self, table: &Table, listed: KeyList) {
         if !self.seen.is_empty() {
-            let unique = self.seen.drain(..).map(|(name, columns, _)| (name, columns)).collect();
+            let unique = self.seen.drain(..).map(|(name, unique, ..)| (name, unique)).collect();
             self.keys = Some(WrittenKeys::new(table, Scope::NewRows, unique));
         }
         if let Some(keys) = &mut self.keys {
@@ -244,9 +265,12 @@ impl Guard {
     /// Takes rows in the table's columns.
     pub(super) fn admit(&mut self, rows: &RecordBatch) -> Result<()> {
         self.checks.verify(rows)?;
-        for (name, columns, seen) in &mut self.seen {
+        for (name, unique, computed, seen) in &mut self.seen {
+            let keys = computed.as_ref().map(|keys| keys.evaluate(rows)).transpose()?;
+            let rows = keys.as_ref().unwrap_or(rows);
             if let Some(row) = seen.insert(rows)?.iter().position(|is_new| is_new == Some(false)) {
-                return Err(unique_violation(&self.table, name, columns, &rows.slice(row, 1)));
+                let columns = key_names(unique, computed.as_ref());
+                return Err(unique_violation(&self.table, name, &columns, &rows.slice(row, 1)));
             }
         }
         if let Some(keys) = &mut self.keys {

@@ -9,6 +9,7 @@ pub mod assigner;
 mod calls;
 pub(crate) mod claims;
 mod commit;
+pub(crate) mod computed_keys;
 mod constraints;
 mod deferred;
 pub(crate) mod difference;

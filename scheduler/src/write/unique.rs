@@ -19,14 +19,20 @@ use ancho_control::state::{ClusterState, ColumnSummary, CommittedPart, Constrain
 use ancho_planner::distribute::topology::StagedWrites;
 use arrow::datatypes::Schema;
 
-use super::{Writer, expressions::matching};
+use super::Writer;
 
-/// The unique constraints that the primary key does not imply, with their columns.
-pub(super) fn enforced(table: &Table, constraints: &[(String, Constraint)]) -> Vec<(String, Vec<String>)> {
+/// The unique constraints that the primary key does not imply.
+pub(super) fn enforced(table: &Table, constraints: &[(String, Constraint)]) -> Vec<(String, Constraint)> {
     let has_key = !table.primary_key.is_empty() && !keeps_repeats(&table.params);
     let is_implied = |columns: &[String]| has_key && table.primary_key.iter().all(|key| columns.contains(key));
-    let unique = constraints.iter().filter(|(_, found)| found.check.is_none() && !is_implied(&found.columns));
-    unique.map(|(name, found)| (name.clone(), found.columns.clone())).collect()
+    let is_needed =
+        |own: &Constraint| own.computed_keys().is_some() || (own.check.is_none() && !is_implied(&own.columns));
+    constraints.iter().filter(|(_, found)| is_needed(found)).cloned().collect()
+}
+
+/// Whether the duplicates of a row are in its partition.
+fn is_local(unique: &Constraint, partitioner: &Partitioner) -> bool {
+    unique.check.is_none() && decide_partition(&unique.columns, partitioner)
 }
 
 /// Whether rows that are equal in these columns always share a partition. A table without partition columns may get more
@@ -48,7 +54,7 @@ pub(super) enum Scope {
 /// The values that writes gave to the unique columns of a table.
 #[derive(Debug, Clone)]
 pub(crate) struct WrittenKeys {
-    constraints: Vec<(String, Vec<String>)>,
+    constraints: Vec<(String, Constraint)>,
     pub(super) scope: Scope,
     /// The table's version that the statements were verified on.
     version: u64,
@@ -58,14 +64,14 @@ pub(crate) struct WrittenKeys {
 }
 
 impl WrittenKeys {
-    pub(super) fn new(table: &Table, scope: Scope, constraints: Vec<(String, Vec<String>)>) -> Self {
+    pub(super) fn new(table: &Table, scope: Scope, constraints: Vec<(String, Constraint)>) -> Self {
         let changes = uncommitted::parts(&table.schema.0).len();
         Self { constraints, scope, version: table.version, changes, rows: KeyList::default() }
     }
 
     /// The positions of the unique columns.
     pub(super) fn columns(&self, table: &Schema) -> Vec<usize> {
-        let is_unique = |name: &String| self.constraints.iter().any(|(_, columns)| columns.contains(name));
+        let is_unique = |name: &String| self.constraints.iter().any(|(_, unique)| unique.columns.contains(name));
         table.fields().iter().enumerate().filter(|(_, field)| is_unique(field.name())).map(|(n, _)| n).collect()
     }
 
@@ -93,12 +99,12 @@ type StagedWrite<'a> = (&'a WriteTarget, &'a BTreeMap<PartitionId, SentRows>);
 
 impl Writer {
     /// The scope of a write that keeps the stored rows.
-    pub(super) fn unique_scope(&self, table: &Table, unique: &[(String, Vec<String>)]) -> Result<Scope> {
+    pub(super) fn unique_scope(&self, table: &Table, unique: &[(String, Constraint)]) -> Result<Scope> {
         let partitioner = self.partitioners.of(table)?;
         let stays_whole =
             table.partition_spec.expressions.is_empty() && self.node.state().cluster_version() < ClusterVersion::V3;
-        let is_local = stays_whole || unique.iter().all(|(_, columns)| decide_partition(columns, &partitioner));
-        Ok(if is_local { Scope::WrittenPartitions } else { Scope::WholeTable })
+        let are_local = stays_whole || unique.iter().all(|(_, unique)| is_local(unique, &partitioner));
+        Ok(if are_local { Scope::WrittenPartitions } else { Scope::WholeTable })
     }
 
     /// Verifies a sealed write against the versions in `table` and what its transaction has staged, and ties its parts to them.
@@ -181,18 +187,15 @@ impl Writer {
         // Other commits may be queued behind this one.
         let workload = Workload { is_awaited: true, ..Workload::default() };
         let has_their_types = keys.changes == uncommitted::parts(&table.schema.0).len();
-        for (name, columns) in &keys.constraints {
-            let filter = match &keys.rows {
-                KeyList::Listed(rows) if has_their_types => match matching(columns, rows)? {
-                    None => continue,
-                    filter => filter,
-                },
-                KeyList::Listed(_) | KeyList::TooMany => None,
-            };
-            let is_anywhere = keys.scope == Scope::WholeTable && !decide_partition(columns, &partitioner);
+        let rows = match &keys.rows {
+            KeyList::Listed(rows) if rows.is_empty() => return Ok(()),
+            KeyList::Listed(rows) if has_their_types => Some(rows.as_slice()),
+            KeyList::Listed(_) | KeyList::TooMany => None,
+        };
+        for (name, constraint) in &keys.constraints {
+            let is_anywhere = keys.scope == Scope::WholeTable && !is_local(constraint, &partitioner);
             let searched = if is_anywhere { Arc::new(table.clone()) } else { Arc::clone(&written) };
-            let constraint = Constraint { columns: columns.clone(), check: None, validated: true };
-            self.verify(&searched, &staged, name, &constraint, filter, workload).await?;
+            self.verify(&searched, &staged, name, constraint, rows, workload).await?;
         }
         Ok(())
     }

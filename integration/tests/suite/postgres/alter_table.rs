@@ -39,6 +39,11 @@ fn rarer_forms_give_the_answers_of_postgresql() {
 }
 
 #[test]
+fn partial_and_computed_unique_indexes_give_the_answers_of_postgresql() {
+    run(compare(include_str!("unique_indexes.sql")));
+}
+
+#[test]
 fn a_list_of_changes_is_one_version_and_rewrites_no_file() {
     run(async {
         let _turn = turns::shared().await?;

@@ -27,6 +27,9 @@ pub const CONSTRAINTS: &str = "__ancho_constraints";
 /// The parameter that holds the name of the primary key, unless that is `<table>_pkey`. From cluster version 4 on.
 pub const KEY_NAME: &str = "__ancho_key_name";
 
+/// Stands as a function around the keys of a unique index that are computed.
+const COMPUTED: &str = "__ancho_unique(";
+
 /// Most bytes of a table's defaults, constraints and index names together.
 const MAX_BYTES: usize = 256 << 10;
 
@@ -47,7 +50,8 @@ pub struct Constraints {
 pub struct Constraint {
     /// The columns that it reads.
     pub columns: Vec<String>,
-    /// The condition of a `CHECK`; `None` for `UNIQUE`.
+    /// The condition of a `CHECK`; `None` for `UNIQUE`. From cluster version 4 on, it may instead hold the keys of a unique
+    /// index with an expression or a condition.
     pub check: Option<String>,
     /// Stored rows are known to satisfy it. New rows must do so either way.
     pub validated: bool,
@@ -93,11 +97,32 @@ impl Constraints {
 
     /// The `UNIQUE` constraints with their names.
     pub fn unique(&self) -> impl Iterator<Item = (&String, &Constraint)> {
-        self.named.iter().filter(|(_, constraint)| constraint.check.is_none())
+        self.named.iter().filter(|(_, constraint)| constraint.is_unique())
     }
 }
 
 impl Constraint {
+    /// That of a unique index whose `keys` are expressions over these columns. It is not validated.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn computed(columns: Vec<String>, keys: &[String]) -> Self {
+        Self { columns, check: Some(format!("{COMPUTED}{})", keys.join(", "))), validated: false }
+    }
+
+    /// The list of such keys.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn computed_keys(&self) -> Option<&str> {
+        self.check.as_deref()?.strip_prefix(COMPUTED)?.strip_suffix(')')
+    }
+
+    /// Whether it compares rows with each other.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_unique(&self) -> bool {
+        self.check.is_none() || self.computed_keys().is_some()
+    }
+
     /// Whether it is a `CHECK (column IS NOT NULL)`.
     #[doc(hidden)]
     #[must_use]

@@ -303,15 +303,23 @@ impl Constraints {
         Ok(plain.chain(self.details()?.indexes).collect())
     }
 
-    /// Forgets the names of indexes that are taken. An index in use stays, without a name.
+    /// Forgets the names of indexes that are taken. An index in use stays, without a name. A unique one with computed keys
+    /// gets a number instead, since no constraint could stand for it.
     ///
     /// # Errors
     /// As [`Self::details`].
     #[doc(hidden)]
     pub fn forget_indexes(&mut self, is_taken: impl Fn(&str) -> bool) -> Result<()> {
         for name in self.index_forms()?.into_keys().filter(|name| is_taken(name)) {
-            self.indexes.remove(&name);
-            self.rename_part(&name, None)?;
+            let columns = self.indexes.remove(&name);
+            let is_computed = self.named.get(&name).is_some_and(|own| own.computed_keys().is_some());
+            let mut numbered = (1..=u16::MAX).take_while(|_| is_computed).map(|number| format!("{name}{number}"));
+            let to = numbered.find(|to| !is_taken(to) && !self.named.contains_key(to));
+            if let Some(to) = &to {
+                rekey(&mut self.named, &name, Some(to));
+                self.indexes.extend(columns.map(|columns| (to.clone(), columns)));
+            }
+            self.rename_part(&name, to.as_deref())?;
         }
         Ok(())
     }

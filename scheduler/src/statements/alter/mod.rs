@@ -193,12 +193,10 @@ impl AlterTable {
             state.require(ClusterVersion::V4, "a list of changes in ALTER TABLE")?;
         }
         // Release 0.2.0 lets a statement on its own drop a column that views use, and programs may replace them afterwards.
-        if engine.dialect().is_postgresql() && (engine.transaction().is_some() || self.actions.len() > 1) {
-            let actions = self.actions.iter().cloned().map(Action::restricted).collect();
-            return Self { actions, ..self.clone() }.change(engine, table, caller).boxed().await;
-        }
-        let warnings = engine.view_warnings(table, &self.actions).boxed().await?;
-        let rows = self.change(engine, table, caller).boxed().await?;
+        let restricts = engine.dialect().is_postgresql() && (engine.transaction().is_some() || self.actions.len() > 1);
+        let whole = Self { actions: parse::with_dependents(&self.actions, table, restricts)?, ..self.clone() };
+        let warnings = engine.view_warnings(table, &whole.actions).boxed().await?;
+        let rows = whole.change(engine, table, caller).boxed().await?;
         for warning in warnings {
             engine.request.notices.warn(warning);
         }

@@ -3,7 +3,7 @@ use ancho_common::{
     dialect::folded,
     error::{Error, Result},
 };
-use ancho_control::state::policies::PolicyAction;
+use ancho_control::state::{Table, policies::PolicyAction};
 use ancho_sql::parse::alter_table::{ALTERATION, COLLATION, CONSTRAINT};
 use datafusion::logical_expr::sqlparser::ast::{
     self, AlterColumnOperation, AlterTableOperation, ColumnDef, ColumnOption, ConstraintCharacteristics,
@@ -234,14 +234,6 @@ impl Action {
         })
     }
 
-    /// The same action with PostgreSQL's default for a column that is dropped.
-    pub(super) fn restricted(mut self) -> Self {
-        if let Self::DropColumn { behavior, .. } = &mut self {
-            behavior.get_or_insert(DropBehavior::Restrict);
-        }
-        self
-    }
-
     /// Whether its errors or its effect may reveal stored values.
     pub(super) fn reads_rows(&self) -> bool {
         match self {
@@ -287,6 +279,27 @@ impl Action {
             _ => 3,
         }
     }
+}
+
+/// Drops a generated column before the column that it reads and that is dropped with `CASCADE`. If it `restricts`, a drop
+/// without that word has `RESTRICT`.
+pub(super) fn with_dependents(actions: &[Action], table: &Table, restricts: bool) -> Result<Vec<Action>> {
+    let (generated, mut all) = (table.generation()?.expressions, Vec::new());
+    // After a rename, a name may mean another column.
+    let mut is_renamed = false;
+    for mut action in actions.iter().cloned() {
+        is_renamed |= matches!(action, Action::RenameColumn { .. });
+        if let Action::DropColumn { name, behavior, .. } = &mut action {
+            let behavior_given = *behavior;
+            let cascades = behavior_given == Some(DropBehavior::Cascade) && !is_renamed;
+            for (reader, _) in generated.iter().filter(|(_, own)| cascades && own.columns.contains(name)) {
+                all.push(Action::DropColumn { name: reader.clone(), if_exists: true, behavior: behavior_given });
+            }
+            *behavior = behavior_given.or(restricts.then_some(DropBehavior::Restrict));
+        }
+        all.push(action);
+    }
+    Ok(all)
 }
 
 /// Puts actions into the order in which they run. None passes the renaming of a column, which changes what names mean.

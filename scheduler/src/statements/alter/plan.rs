@@ -398,7 +398,8 @@ impl Plan {
             return Ok(());
         }
         let mut change = unchanged(state, table)?;
-        if let Some(dropped) = change.constraints.named.remove(name) {
+        // A unique index with computed keys is stored among the constraints, but is none.
+        if let Some(dropped) = change.constraints.named.remove(name).filter(|own| own.computed_keys().is_none()) {
             if dropped.check.is_none() {
                 change.constraints.edit_details(|details| details.forget_key(false, &dropped.columns))?;
             }

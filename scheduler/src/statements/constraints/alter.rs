@@ -194,6 +194,7 @@ pub(crate) fn add_index(
 /// A unique index goes with its constraint. The index itself stays while it has another name.
 pub(crate) fn drop_index(table: &Table, change: &mut ConstraintChange, name: &str) {
     let constraints = &mut change.constraints;
+    constraints.named.retain(|other, found| other != name || found.computed_keys().is_none());
     let Some(columns) = constraints.indexes.remove(name) else { return };
     if constraints.named.get(name).is_some_and(|found| found.check.is_none() && found.columns == columns) {
         constraints.named.remove(name);

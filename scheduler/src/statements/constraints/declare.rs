@@ -39,6 +39,7 @@ use super::{
 use crate::{
     statements::{alter::is_immediate, show_create::identifier},
     write::{
+        computed_keys::ComputedKeys,
         expressions::{CLOCKS, Evaluator, nullable, of_one_row},
         generated,
         unique::decide_partition,
@@ -88,6 +89,8 @@ pub(crate) struct Declared {
 pub(crate) enum Rule {
     Check(Box<SqlExpr>),
     Unique(Vec<String>),
+    /// The keys of a unique index with an expression or a condition.
+    Computed(Vec<SqlExpr>),
 }
 
 /// The defaults and constraints of a statement.
@@ -207,6 +210,7 @@ impl Declared {
                 )
             }
             Rule::Unique(columns) => (unique(session, table, columns)?, "key"),
+            Rule::Computed(keys) => (Box::pin(computed(session, table, keys)).await?, "idx"),
         };
         if let Some(name) = &self.name {
             check_name(name)?;
@@ -428,14 +432,41 @@ pub(crate) async fn generated_column(
     }
     let index = table.schema.index_of(column).map_err(|error| Error::internal(error.to_string()))?;
     let planned = Box::pin(generated::planned(session, table.schema, &[(index, sql.clone())])).await.map_err(named)?;
-    for value in &planned.expr {
-        if value.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if CLOCKS.contains(&call.name()))))? {
-            return Err(named(Error::invalid("the current time is not allowed here; use a DEFAULT")));
-        }
+    if reads_clock(&planned) {
+        return Err(named(Error::invalid("the current time is not allowed here; use a DEFAULT")));
     }
     let none = RecordBatch::new_empty(nullable(table.schema.fields()));
     Evaluator::new(session, planned).and_then(|values| values.evaluate(&none)).map_err(named)?;
     Ok(GeneratedColumn { sql, columns })
+}
+
+fn reads_clock(planned: &Projection) -> bool {
+    let is_clock = |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if CLOCKS.contains(&call.name())));
+    planned.expr.iter().any(|value| value.exists(is_clock).unwrap_or(true))
+}
+
+async fn computed(session: &SessionState, table: Shape<'_>, keys: &[SqlExpr]) -> Result<Constraint> {
+    let (mut texts, mut columns) = (Vec::new(), Vec::new());
+    let refused = |why: String| Error::unsupported(format!("a unique index {why} is not supported"));
+    for key in keys {
+        let (sql, read, planned) = Box::pin(over_row(session, table, key)).await?;
+        if reads_clock(&planned) {
+            return Err(Error::invalid("the current time is not allowed in a unique index"));
+        }
+        texts.push(sql);
+        columns.extend(read);
+    }
+    columns.sort();
+    columns.dedup();
+    if columns.is_empty() {
+        return Err(refused("that reads no column".to_owned()));
+    }
+    let constraint = Constraint::computed(columns, &texts);
+    let planned = Box::pin(ComputedKeys::of(session, table.schema, &constraint)).await?;
+    match planned.iter().flat_map(|keys| keys.schema.fields()).find(|key| !is_key_type(key.data_type())) {
+        Some(key) => Err(refused(format!("over {}, which has type {},", key.name(), key.data_type()))),
+        None => Ok(constraint),
+    }
 }
 
 async fn check(session: &SessionState, table: Shape<'_>, condition: &SqlExpr) -> Result<Constraint> {

@@ -47,7 +47,7 @@ pub(crate) fn elements(table: &Table, included: &[&str]) -> Result<Vec<String>> 
     }
     for (name, constraint) in &constraints.named {
         let rule = match &constraint.check {
-            Some(condition) if included.contains(&CHECKS) => format!("CHECK ({condition})"),
+            Some(condition) if included.contains(&CHECKS) && !constraint.is_unique() => format!("CHECK ({condition})"),
             None if included.contains(&KEYS) => format!("UNIQUE ({})", identifiers(&constraint.columns)),
             _ => continue,
         };
@@ -109,6 +109,12 @@ fn keep_meanings(create: &mut CreateTable) -> Result<()> {
 }
 
 fn definition(table: &Table, included: &[&str], dialect: SqlDialect) -> Result<CreateTable> {
+    let constraints = table.constraints()?;
+    if let Some((name, _)) = constraints.unique().find(|(_, own)| own.check.is_some() && included.contains(&KEYS)) {
+        return Err(Error::unsupported(format!(
+            "LIKE cannot copy the unique index {name}, which has an expression or WHERE; write EXCLUDING INDEXES"
+        )));
+    }
     let mut sql = format!("CREATE TABLE t ({})", elements(table, included)?.join(", "));
     let indexes = TableOptions::parse(&table.params).indexes;
     if included.contains(&KEYS) && !indexes.is_empty() {

@@ -99,7 +99,7 @@ impl StatementContext {
         let before = change.constraints.clone();
         if let Some(constraint) = change.constraints.named.remove(name) {
             // A unique index has the name of its constraint.
-            let index = constraint.check.is_none().then(|| change.constraints.indexes.remove(name)).flatten();
+            let index = constraint.is_unique().then(|| change.constraints.indexes.remove(name)).flatten();
             change.constraints.indexes.extend(index.map(|columns| (to.to_owned(), columns)));
             change.constraints.named.insert(to.to_owned(), constraint);
         }

@@ -56,7 +56,7 @@ impl Change {
         }
         let mut read = Vec::new();
         for constraint in table.constraints()?.named.into_values() {
-            let columns = if constraint.check.is_some() { &mut read } else { &mut special };
+            let columns = if constraint.is_unique() { &mut special } else { &mut read };
             columns.extend(constraint.columns);
         }
         if set.iter().any(|column| special.contains(fields[*column].name())) {

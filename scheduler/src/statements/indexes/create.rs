@@ -6,6 +6,7 @@ use ancho_common::{
     error::{Condition, Error, Refinement, Result},
     ignored::note,
     release::ClusterVersion,
+    sql_text::quoted_identifier,
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
     walk::walk_expressions_mut,
 };
@@ -35,7 +36,7 @@ use crate::{
         constraints::{
             alter::add_index,
             declare::{Declared, Rule, check_name, free_name},
-            text::to_sql,
+            text::{self, to_sql},
         },
         reading::{end, identifier, list, name, object, parameters, unreadable, words},
     },
@@ -49,6 +50,8 @@ const MAX_NAME_BYTES: usize = 63;
 pub(crate) struct CreateIndex {
     pub(super) table: TableName,
     pub(super) is_unique: bool,
+    /// It is unique, and more than a `UNIQUE` constraint over its keys.
+    is_computed: bool,
     name: Option<String>,
     if_not_exists: bool,
     form: IndexForm,
@@ -93,11 +96,23 @@ impl CreateIndex {
         if form.keys.len() + form.included.len() > MAX_COLUMNS {
             return Err(Error::invalid(format!("an index may have {MAX_COLUMNS} columns")).at(span));
         }
+        let is_plain =
+            |keys: Vec<String>| predicate.as_ref().is_none_or(|condition| only_skips_nulls(condition, &keys));
+        let is_computed = is_unique && !form.key_columns().is_some_and(is_plain);
         if is_unique {
-            check_unique(&form, predicate.as_ref(), equates_nulls).map_err(|error| error.at(span))?;
+            check_unique(&form, is_computed, equates_nulls).map_err(|error| error.at(span))?;
         }
         form.predicate = predicate.map(|condition| expression(condition, &mut columns)).transpose()?;
-        Ok(Self { table: object_name(&table)?, is_unique, name: own_name, if_not_exists, form, columns, span })
+        Ok(Self {
+            table: object_name(&table)?,
+            is_unique,
+            is_computed,
+            name: own_name,
+            if_not_exists,
+            form,
+            columns,
+            span,
+        })
     }
 
     pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
@@ -121,6 +136,10 @@ impl CreateIndex {
             None => free_name(&self.default_name(), |name| is_taken(name) || table.has_index(name)),
         };
         let name = &name;
+        if self.is_computed {
+            let steps = |engine: StatementContext| async move { self.add_computed(&engine, name).await }.boxed();
+            return engine.atomically(caller, steps).await;
+        }
         let Some(columns) = self.form.key_columns() else { return self.store(engine, caller, name).await };
         if self.is_unique {
             let own_name = (self.name.is_some() || is_postgresql || !self.form.is_plain()).then(|| name.clone());
@@ -146,6 +165,36 @@ impl CreateIndex {
             }
         });
         added.await
+    }
+
+    /// Adds a unique index with an expression or a condition, as steps of the transaction.
+    async fn add_computed(&self, engine: &StatementContext, name: &str) -> Result<u64> {
+        let table = existing(&*engine.state().await?, &self.table)?;
+        if table.dataset.is_some() {
+            return Err(Error::unsupported("only a table can have a unique index with an expression or WHERE"));
+        }
+        let condition = self.form.predicate.as_ref().map(|own| own.sql(quoted_identifier));
+        // PostgreSQL computes nothing for the rows that the condition leaves out.
+        let guarded = |sql: String| match &condition {
+            Some(condition) => format!("CASE WHEN {condition} THEN {sql} END"),
+            None => sql,
+        };
+        let written = |key: &Key| match key.value.as_column() {
+            Some(column) => quoted_identifier(column),
+            None => guarded(key.value.sql(quoted_identifier)),
+        };
+        let (columns, mut keys) = (self.form.key_columns(), Vec::from_iter(self.form.keys.iter().map(written)));
+        keys.extend(columns.is_some().then(|| guarded("true".to_owned())));
+        let rule = Rule::Computed(keys.iter().map(|sql| text::parse(sql)).collect::<Result<_>>()?);
+        engine.add_constraint(table.id, &Declared { name: Some(name.to_owned()), rule }, false).boxed().await?;
+        let add = |state: &ClusterState, table: &Table, change: &mut ConstraintChange| {
+            // It speeds up the search for duplicates, which also works without it.
+            if let Some(Err(error)) = columns.as_ref().map(|columns| add_index(state, table, change, name, columns)) {
+                engine.request.notices.add(format!("each write searches the table for duplicates: {}", error.message));
+            }
+            self.describe(change, name)
+        };
+        edit(engine, &self.table, &Caller::default(), &add).await
     }
 
     fn is_taken(&self, state: &ClusterState, table: &Table, name: &str, is_postgresql: bool) -> bool {
@@ -259,7 +308,7 @@ fn unnested(mut expr: &Expr) -> &Expr {
     expr
 }
 
-/// The stored form, which is in parentheses unless it is a column or a call. It is never computed.
+/// The stored form, which is in parentheses unless it is a column or a call. Only a unique index computes it.
 fn expression(written: Expr, columns: &mut Vec<Ident>) -> Result<Expression> {
     const MARK: char = '\0';
     if to_sql(&written).contains(MARK) {
@@ -293,16 +342,15 @@ fn expression(written: Expr, columns: &mut Vec<Ident>) -> Result<Expression> {
     }
 }
 
-/// Refuses a unique index that is not a `UNIQUE` constraint over its keys.
-fn check_unique(form: &IndexForm, predicate: Option<&Expr>, equates_nulls: bool) -> Result<()> {
-    let what = match form.key_columns() {
-        None => "over an expression is not supported; index a generated column instead".to_owned(),
-        Some(_) if form.method != BTREE => format!("is not supported by the access method {}", form.method),
-        Some(_) if equates_nulls => "with NULLS NOT DISTINCT is not supported".to_owned(),
-        Some(keys) if predicate.is_some_and(|condition| !only_skips_nulls(condition, &keys)) => {
-            "with WHERE is not supported; index a generated column that is NULL in the other rows".to_owned()
-        }
-        Some(_) => return Ok(()),
+fn check_unique(form: &IndexForm, is_computed: bool, equates_nulls: bool) -> Result<()> {
+    let what = if form.method != BTREE {
+        format!("is not supported by the access method {}", form.method)
+    } else if equates_nulls {
+        "with NULLS NOT DISTINCT is not supported".to_owned()
+    } else if is_computed && !form.included.is_empty() {
+        "with an expression or WHERE does not support INCLUDE".to_owned()
+    } else {
+        return Ok(());
     };
     Err(Error::unsupported(format!("a unique index {what}")))
 }

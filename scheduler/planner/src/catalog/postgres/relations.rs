@@ -116,7 +116,7 @@ impl Catalog {
             let is_unique = declared.unique().any(|(unique, _)| unique == name);
             self.add_index(&new, name, form.clone(), is_unique.then_some(Rule::Unique));
         }
-        for (name, stored) in declared.named {
+        for (name, stored) in declared.named.into_iter().filter(|(_, own)| own.computed_keys().is_none()) {
             if !self.sees_columns(&table.name, &stored.columns) {
                 continue;
             }
