@@ -87,7 +87,14 @@ async fn uncommitted_objects_are_private(one: &Client, other: &Client) -> Result
 
     rows(one, "BEGIN; ALTER SEQUENCE n INCREMENT 2").await?;
     rows(other, "ALTER SEQUENCE n INCREMENT 3").await?;
-    expect_state(one, "COMMIT", "40001").await
+    expect_state(one, "COMMIT", "40001").await?;
+
+    for change in ["ALTER TYPE f RENAME VALUE 'x' TO 'y'", "DROP TYPE f"] {
+        rows(one, "BEGIN; CREATE TABLE labelled AS SELECT enum_first(NULL::f) AS f").await?;
+        rows(other, change).await?;
+        expect_state(one, "COMMIT", "40001").await?;
+    }
+    Ok(())
 }
 
 async fn labels_are_checked_and_never_stale(one: &Client, other: &Client) -> Result<()> {

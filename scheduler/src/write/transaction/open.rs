@@ -601,7 +601,7 @@ impl Transactions {
             let text = format!("nothing was committed: a statement of the transaction had failed ({})", failed.message);
             return Err(Error::new(failed.kind, text));
         }
-        let definitions = transaction.inner.lock().all_definitions();
+        let definitions = transaction.inner.lock().all_definitions(&self.writer.node.state(), &transaction.id);
         if own.is_empty() && definitions.is_none() {
             return Ok(());
         }

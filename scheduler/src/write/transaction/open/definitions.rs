@@ -9,9 +9,10 @@ use ancho_common::{
     error::{Error, Result},
     ids::TableId,
     limits::too_large,
+    text_types::MarkedType,
 };
 use ancho_control::state::{
-    ClusterState, Table,
+    AddedCommand, ClusterState, EnumChange, EnumType, Table,
     definitions::{Definitions, Displaced, Step, pending_schema},
 };
 use ancho_frontend::caller::Caller;
@@ -69,8 +70,31 @@ impl Inner {
     }
 
     /// What its commit applies after the rows.
-    pub(super) fn all_definitions(&self) -> Option<Box<Definitions>> {
-        (!self.definitions.steps.is_empty()).then(|| Box::new(self.definitions.clone()))
+    pub(super) fn all_definitions(&mut self, newest: &Arc<ClusterState>, id: &str) -> Option<Box<Definitions>> {
+        let mut all = (!self.definitions.steps.is_empty()).then(|| Box::new(self.definitions.clone()))?;
+        all.steps.splice(..0, self.enum_checks(newest, id));
+        Some(all)
+    }
+
+    /// Steps that fail if an enum type of its new or altered tables has changed. Whoever renamed a label or dropped the
+    /// type could not see their columns.
+    fn enum_checks(&mut self, newest: &Arc<ClusterState>, id: &str) -> Vec<Step> {
+        let snapshot = self.snapshot.as_ref().map(|(state, _)| Arc::clone(state));
+        let Some(snapshot) = snapshot.filter(|state| state.enums().next().is_some()) else { return Vec::new() };
+        // If its steps no longer apply, the commit says so.
+        let Some(after) = self.redefined(newest, id) else { return Vec::new() };
+        let ids = self.definitions.steps.iter().filter_map(|step| match step {
+            Step::Swap(swap) => Some(swap.former),
+            other => other.created().or(other.altered()),
+        });
+        let fields = ids.filter_map(|id| after.tables.get(&id)).flat_map(|table| table.schema.0.fields());
+        let used = BTreeSet::from_iter(fields.filter_map(|field| MarkedType::enum_of(field)));
+        let check = |own: &Arc<EnumType>| {
+            let same = || Some(EnumType::clone(own));
+            let change = EnumChange { before: same(), after: same(), rewritten: BTreeSet::new() };
+            Step::Apply(Box::new(AddedCommand::Enums(Box::new(change)).into()))
+        };
+        used.into_iter().filter_map(|id| snapshot.enum_type(id)).map(check).collect()
     }
 }
 
