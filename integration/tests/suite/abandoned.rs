@@ -114,7 +114,7 @@ async fn abandon(cluster: &Processes, client: &Client, what: &str, sql: &str) ->
         .stderr(Stdio::null())
         .spawn()?;
     wait_busy(cluster, what).await?;
-    sleep(Duration::from_secs(1)).await;
+    sleep(Duration::from_millis(gate::pick(400, 1000))).await;
     let begun = Instant::now();
     let beside = timeout(BESIDE_LIMIT, client.query(SMALL)).await;
     let beside = beside.with_context(|| format!("no answer beside: {what}"))?.with_context(|| what.to_owned())?;
@@ -157,17 +157,19 @@ fn a_deadline_is_kept_by_the_server() {
     run(async {
         let _turn = turns::alone().await?;
         let (cluster, client) = start().await?;
-        let hasty = client.with_server_deadline(Duration::from_secs(2));
+        let deadline = Duration::from_secs(gate::pick(1, 2));
+        let hasty = client.with_server_deadline(deadline);
         // Before the first row, and in the middle of a stream of rows.
         for sql in [ENDLESS[0].1, PAIRS] {
             let begun = Instant::now();
             let Err(failure) = hasty.query(sql).await else { bail!("an answer within the deadline: {sql}") };
             ensure!(matches!(failure.kind(), ErrorKind::Deadline | ErrorKind::Cancelled), "{sql}: {failure}");
-            ensure!(begun.elapsed() < Duration::from_secs(2) + END_LIMIT, "{:?}: {sql}", begun.elapsed());
+            ensure!(begun.elapsed() < deadline + END_LIMIT, "{:?}: {sql}", begun.elapsed());
             let idle = wait_idle(&cluster, sql).await?;
             println!("{:?}, idle after {idle:?} more: {failure}", begun.elapsed());
         }
-        ensure!(single_integer(&hasty.query(SMALL).await?)? == ROWS / 1000);
+        let patient = client.with_server_deadline(Duration::from_secs(2));
+        ensure!(single_integer(&patient.query(SMALL).await?)? == ROWS / 1000);
         cluster.stop().await
     });
 }

@@ -19,7 +19,7 @@ use super::{PATIENCE, number, wait_for_rows};
 
 /// What a refresh may read besides data files.
 const METADATA: u64 = 60_000;
-const ROWS: &str = "SELECT value, md5(CAST(value AS VARCHAR)), value % 100 FROM generate_series(1, 20000) AS g(value)";
+const ROWS: &str = "SELECT value, md5(CAST(value AS VARCHAR)), value % 24 FROM generate_series(1, 20000) AS g(value)";
 
 /// Two clusters, of which only the mirror reads through the proxy.
 struct Pair {
@@ -196,13 +196,17 @@ fn a_replicated_mirror_of_a_keyed_table_reads_only_what_changed() {
         pair.publisher.update("INSERT INTO u VALUES (1, 'upsert', 0)").await?;
         ensure!(number(&pair.publisher, "SELECT count(*) FROM u").await? == i64::try_from(oldest.len())?);
 
+        pair.change("ALTER TABLE t RENAME COLUMN k TO id").await?;
+        let read = pair.small_change("INSERT INTO t VALUES (1, 'upsert', 0)").await?;
+        ensure!(read.reads == 5, "{read:?}");
+
         // Half of the partitions are now served by their followers.
         pair.reading.kill_executor(0)?;
         pair.same_answer("SELECT * FROM t").await?;
-        pair.same_answer(look_ups).await?;
+        pair.same_answer(&look_ups.replace("k IN", "id IN")).await?;
         pair.reading.start_executor(0)?;
         pair.reading.wait_ready().await?;
-        pair.change("TRUNCATE TABLE t").await?;
+        pair.change("TRUNCATE TABLE t; ALTER TABLE t RENAME COLUMN id TO k").await?;
         pair.insert_one(1).await?;
         pair.stop().await
     });
@@ -232,7 +236,7 @@ fn a_mirror_follows_changes_of_layout_and_columns() {
         pair.publisher.update("ALTER TABLE t PARTITION BY (v)").await?;
         let by_value = "SELECT count(*) FROM system.partitions WHERE table_name = 't'";
         wait_until("the new layout", PATIENCE, || async {
-            Ok((number(&pair.publisher, by_value).await? > 50).then_some(()))
+            Ok((number(&pair.publisher, by_value).await? > 20).then_some(()))
         })
         .await?;
         pair.change("DELETE FROM t WHERE v >= 10").await?;
@@ -241,7 +245,6 @@ fn a_mirror_follows_changes_of_layout_and_columns() {
 
         pair.change("ALTER TABLE t RENAME COLUMN s TO text").await?;
         pair.small_change("UPDATE t SET text = 'renamed' WHERE k = 1").await?;
-        // The sets of a hundred partitions are larger.
         let read = pair.small_change("INSERT INTO t (k) VALUES (20006)").await?;
         ensure!(read.reads == 5, "{read:?}");
         let restore = format!("RESTORE TABLE t FROM SNAPSHOT '{}' AS u", pair.newest_snapshot().await?);
@@ -328,7 +331,7 @@ fn a_mirror_reads_only_what_changed_after_any_change_of_columns() {
         let _turn = turns::shared().await?;
         let server = S3Server::start().await?;
         let pair = Pair::start(&server, ", replicas: 2").await?;
-        pair.create("PRIMARY KEY", ", indexes = 'v'", "").await?;
+        pair.create("PRIMARY KEY", ", indexes = 'v'", "PARTITION BY (bucket(4, k))").await?;
         pair.change(&format!("INSERT INTO t {ROWS}; DELETE FROM t WHERE k % 10 = 7")).await?;
         let changes = [
             "ALTER TABLE t RENAME COLUMN s TO text",
@@ -348,18 +351,13 @@ fn a_mirror_reads_only_what_changed_after_any_change_of_columns() {
         pair.same_answer("SELECT * FROM t WHERE k IN (1, 7, 100, 20100) UNION ALL SELECT * FROM t WHERE v = 1").await?;
 
         let version = figure(&pair.publisher, "version", "t").await?;
-        // Too few for the publisher to compact, so only its 16 manifests are new.
+        // Too few for the publisher to compact, so only its 4 manifests are new.
         let read = pair.change("DELETE FROM t WHERE k % 50 = 3").await?;
-        ensure!(read.reads == 3 + 16, "{read:?}");
+        ensure!(read.reads == 3 + 4, "{read:?}");
         pair.change(&format!("RESTORE TABLE t TO VERSION {version}")).await?;
         pair.insert_one(30_000).await?;
         pair.change("DELETE FROM t WHERE k % 3 = 0; OPTIMIZE TABLE t").await?;
         pair.insert_one(30_001).await?;
-
-        pair.change("ALTER TABLE t RENAME COLUMN k TO id").await?;
-        let read = pair.small_change("INSERT INTO t VALUES (1, 'upsert', 0)").await?;
-        ensure!(read.reads == 5, "{read:?}");
-        pair.same_answer("SELECT * FROM t WHERE id = 1").await?;
         pair.stop().await
     });
 }
