@@ -175,7 +175,7 @@ impl Access {
 
     /// `USAGE`, `SELECT` or `UPDATE` on a sequence. On its schema, `INSERT` stands for `USAGE`.
     #[must_use]
-    pub fn holds_on_sequence(&self, privilege: Privilege, name: &TableName) -> bool {
+    pub(super) fn holds_on_sequence(&self, privilege: Privilege, name: &TableName) -> bool {
         let on_schema = if privilege == Privilege::Usage { Privilege::Insert } else { privilege };
         self.holds_on_schema(on_schema, &name.schema)
             || name.is_temporary()

@@ -21,7 +21,7 @@ use super::{
 };
 
 /// Most policies of a cluster, and of one table.
-pub const MAX_POLICIES: (usize, usize) = (10_000, 100);
+const MAX_POLICIES: (usize, usize) = (10_000, 100);
 /// Longest text of a condition.
 pub const MAX_CONDITION_BYTES: usize = 16 << 10;
 /// Most settings whose values select a cached plan. A statement whose policies read another one is planned each time.
@@ -268,8 +268,7 @@ impl Policies {
 }
 
 /// The error for a policy that a table lacks.
-#[must_use]
-pub fn no_policy(name: &str, table: &TableName) -> Error {
+fn no_policy(name: &str, table: &TableName) -> Error {
     Error::not_found(format!("policy \"{name}\" for table \"{table}\" does not exist"))
         .refined(Refinement::UnknownObject)
 }

@@ -11,7 +11,7 @@ use super::{
 pub(super) const EXPLODED: [&str; 4] =
     ["ancho_acl_grantors", "ancho_acl_grantees", "ancho_acl_privileges", "ancho_acl_options"];
 
-const PRIVILEGES: [(char, &str); 14] = [
+pub(super) const PRIVILEGES: [(char, &str); 14] = [
     ('a', "INSERT"),
     ('r', "SELECT"),
     ('w', "UPDATE"),

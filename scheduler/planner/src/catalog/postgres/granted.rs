@@ -5,21 +5,12 @@ use ancho_common::identity::ADMIN;
 use ancho_control::state::{EVERYONE, Privilege, Securable, default_grants::NewObjects};
 
 use super::{
+    access_lists::PRIVILEGES,
     model::{Catalog, Column, Kind, Relation, hashed_oid, quote_ident},
     provider::{Rows, row},
 };
 use crate::catalog::{CATALOG, DEFAULT_SCHEMA};
 
-const NAMES: [(char, &str); 8] = [
-    ('a', "INSERT"),
-    ('r', "SELECT"),
-    ('w', "UPDATE"),
-    ('d', "DELETE"),
-    ('D', "TRUNCATE"),
-    ('x', "REFERENCES"),
-    ('t', "TRIGGER"),
-    ('U', "USAGE"),
-];
 const ALL_OF_TABLES: &str = "arwdDxt";
 const OF_TABLES: [(Privilege, char); 4] =
     [(Privilege::Insert, 'a'), (Privilege::Select, 'r'), (Privilege::Update, 'w'), (Privilege::Delete, 'd')];
@@ -142,7 +133,8 @@ impl<'a> Granted<'a> {
             let is_public = *grantee == EVERYONE;
             let is_own = if is_public { !view.starts_with("role_") } else { catalog.is_enabled(grantee) };
             if is_own || catalog.is_enabled(owner) {
-                let names = NAMES.into_iter().filter(|(letter, _)| held.contains(*letter) && wanted.contains(*letter));
+                let names =
+                    PRIVILEGES.into_iter().filter(|(letter, _)| held.contains(*letter) && wanted.contains(*letter));
                 let (shown, option) =
                     (if is_public { "PUBLIC" } else { *grantee }, if *grantee == owner { "YES" } else { "NO" });
                 all.extend(names.map(|(_, name)| (shown, name, option)));
