@@ -1,8 +1,10 @@
 //! How a statement takes a lock, and for how long.
 //!
 //! * `advisory` – `pg_advisory_lock` and its family
-//! * `tables` – `LOCK TABLE`, and the waits of other statements for it
+//! * `tables` – `LOCK TABLE`
+//! * `implied` – the waits of other statements for it
 pub(super) mod advisory;
+mod implied;
 pub(crate) mod tables;
 
 use ancho_common::{
