@@ -65,3 +65,6 @@ ALTER TABLE g ALTER u TYPE TEXT
 ALTER TABLE g ALTER u TYPE UUID USING u::uuid
 INSERT INTO g DEFAULT VALUES RETURNING length(u::text)
 SELECT column_name FROM information_schema.columns WHERE table_name = 'g'
+ALTER TABLE g ADD CHECK (u IS NULL) NOT VALID
+ALTER TABLE g ADD r FLOAT8 DEFAULT random()
+SELECT count(r) FROM g

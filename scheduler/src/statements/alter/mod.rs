@@ -278,7 +278,9 @@ impl AlterTable {
 async fn run_online(engine: &StatementContext, table: &Table, action: &Action, caller: &Caller) -> Result<Option<u64>> {
     let is_alone = engine.transaction().is_none();
     // Before cluster version 4, a transaction adds a column only to a new table, and without a copy.
-    let fills = is_alone || engine.node().state().cluster_version() < ClusterVersion::V4;
+    // Filling updates each row, which a `NOT VALID` constraint might refuse.
+    let may_update = table.constraints()?.named.values().all(|constraint| constraint.validated);
+    let fills = (is_alone && may_update) || engine.node().state().cluster_version() < ClusterVersion::V4;
     let keeps_collation = |column: &NewColumn| {
         super::indexes::declared::collation(&column.definition, engine.dialect()).is_some()
             && engine.node().state().cluster_version() >= ClusterVersion::V4
