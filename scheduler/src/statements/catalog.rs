@@ -159,6 +159,10 @@ impl CatalogStatement {
 /// Checks all names of a statement, so that a mistyped one costs no table.
 fn check_droppable(state: &ClusterState, names: &[TableName], if_exists: bool) -> Result<()> {
     for name in names.iter().filter(|name| state.awaited(name).is_none()) {
+        if !state.has_relation(name) && state.sequence_named(name).is_some() {
+            let error = Error::not_found(format!("{name} is a sequence, not a table; use DROP SEQUENCE"));
+            return Err(error.in_postgresql(ancho_common::error::Refinement::WrongObjectType));
+        }
         if !if_exists || state.has_relation(name) {
             existing(state, name)?;
         }

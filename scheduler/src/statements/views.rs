@@ -150,12 +150,10 @@ impl CreateView {
         })
     }
 
-    /// Those of its tables, and of the functions that it calls in `state`.
+    /// Those of its tables, and of the functions, types and sequences that it names in `state`.
     fn bindings(&self, state: &ClusterState, scope: &Scope) -> Bindings {
         let mut bindings = self.query.bindings.clone();
-        if (!state.functions().is_empty() || state.enums().next().is_some())
-            && let DfStatement::Statement(mut sql) = self.query.statement.clone()
-        {
+        if let DfStatement::Statement(mut sql) = self.query.statement.clone() {
             bindings.extend(bind_calls(&mut sql, state, scope));
         }
         bindings

@@ -27,3 +27,9 @@ SELECT pg_get_function_arguments(oid), pg_get_function_result(oid), prorettype::
 DROP FUNCTION same(text)
 DROP FUNCTION how_many(grade[])
 DROP TYPE grade CASCADE; SELECT count(*) FROM pg_proc WHERE proname = 'same'
+CREATE SEQUENCE s; CREATE VIEW drawn AS SELECT nextval('s') AS n, 'ok'::mood::text AS m; ALTER SEQUENCE s RENAME TO s2; ALTER TYPE mood RENAME TO feeling
+SELECT * FROM drawn
+SELECT pg_get_viewdef('drawn'::regclass) LIKE '%nextval(''s2''%''ok''::feeling%'
+DROP TABLE s2
+DROP SEQUENCE s2
+DROP SEQUENCE s2 CASCADE; SELECT to_regclass('drawn')

@@ -38,6 +38,12 @@ fn schedulers_share_sequences_and_types_across_a_restart() {
         let mut cluster = ClusterBuilder::default().schedulers(3).start().await?;
         let urls = cluster.postgres_urls();
         let (one, other) = (connect(&urls[0]).await?, connect(&urls[1]).await?);
+        rows(&one, "CREATE SEQUENCE gone; CREATE TYPE lost AS ENUM ('a')").await?;
+        for (column, drop) in [("a INT DEFAULT nextval('gone')", "DROP SEQUENCE gone"), ("a lost", "DROP TYPE lost")] {
+            rows(&one, &format!("BEGIN; CREATE TABLE late ({column})")).await?;
+            rows(&other, drop).await?;
+            expect_state(&one, "COMMIT", "40001").await?;
+        }
         rows(&one, "CREATE SEQUENCE s; CREATE TYPE e AS ENUM ('b', 'a')").await?;
         rows(&one, "CREATE TABLE t (id INT PRIMARY KEY DEFAULT nextval('s'), who INT, e e)").await?;
         for (value, client) in ["1", "2", "3", "4"].into_iter().zip([&one, &other].into_iter().cycle()) {

@@ -285,7 +285,19 @@ impl ClusterState {
             }
         }
         next.settle_swaps(self, &definitions.steps, now_ms).map_err(|error| conflict(&error.message))?;
+        if definitions.steps.iter().any(|step| self.lacks_object_for(step, &next)) {
+            return Err(conflict("a sequence or type that a table uses was dropped"));
+        }
         *self = next;
         Ok(outcome)
+    }
+
+    /// Whether a step leaves its table with a missing sequence or type that it did not have before.
+    fn lacks_object_for(&self, step: &Step, next: &Self) -> bool {
+        let id = if let Step::Create { table, .. } = step { Some(*table) } else { step.altered() };
+        let Some(table) = id.and_then(|id| next.tables.get(&id)) else { return false };
+        let before = self.tables.get(&table.id).filter(|before| !is_pending_schema(&before.name.schema));
+        let known = before.map(|before| self.missing_objects(before)).unwrap_or_default();
+        !is_pending_schema(&table.name.schema) && next.missing_objects(table).iter().any(|id| !known.contains(id))
     }
 }

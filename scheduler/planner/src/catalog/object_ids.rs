@@ -10,7 +10,7 @@ use ancho_common::{
     walk::{Walk, walk_expressions_mut},
 };
 use ancho_control::state::{
-    ClusterState, EnumType, FoundSequence, Privilege, TEMPORARY_SCHEMA, TableName,
+    ClusterState, EnumType, FoundSequence, NamedSequence, Privilege, TEMPORARY_SCHEMA, TableName,
     functions::{Bindings, FunctionType},
 };
 use ancho_semantics::functions::{enums::Labels, quoting::quote_ident};
@@ -93,19 +93,39 @@ fn each_type(node: &mut impl Walk, mut each: impl FnMut(&TableReference) -> Opti
     });
 }
 
-/// Records the types that the query of a new view, or the body of a new function, names.
+/// Calls `each` with each string that names a sequence, and replaces the name if it returns an ID.
+fn each_sequence(node: &mut impl Walk, mut each: impl FnMut(&str) -> Option<u32>) {
+    let _: ControlFlow<()> = walk_expressions_mut(node, |part| {
+        if let Expr::Function(call) = part
+            && let Some(name) = sequence_calls::name_in(call)
+            && let Some(id) = each(name)
+        {
+            *name = format!("#{id}");
+        }
+        ControlFlow::Continue(())
+    });
+}
+
+/// Records the types and sequences that the query of a new view, or the body of a new function, names.
 pub(super) fn bind_types(node: &mut impl Walk, state: &ClusterState, scope: &Scope, bindings: &mut Bindings) {
     each_type(node, |name| {
         let id = find_enum(state, scope, name)?.id;
         bindings.insert(EnumType::binding(name.schema(), name.table()), id.to_string());
         None
     });
+    each_sequence(node, |name| {
+        bindings.insert(NamedSequence::binding(name), find_sequence(state, scope, name).ok()?.id.to_string());
+        None
+    });
 }
 
-/// Names those types by their IDs.
+/// Names those by their IDs.
 pub(super) fn qualify_types(node: &mut impl Walk, bindings: &Bindings) {
     if EnumType::bound(bindings).next().is_some() {
         each_type(node, |name| bindings.get(&EnumType::binding(name.schema(), name.table()))?.parse().ok());
+    }
+    if NamedSequence::bound(bindings).next().is_some() {
+        each_sequence(node, |name| bindings.get(&NamedSequence::binding(name))?.parse().ok());
     }
 }
 

@@ -59,6 +59,11 @@ impl SequenceOptions {
     }
 }
 
+fn views_drawing(state: &ClusterState, sequence: &FoundSequence) -> Vec<TableName> {
+    let drawing = state.views().filter(|view| NamedSequence::bound(&view.bindings).any(|id| id == sequence.id));
+    drawing.map(|view| view.name.clone()).collect()
+}
+
 fn wrong_state(text: String) -> Error {
     Error::invalid(text).refined(Refinement::WRONG_STATE)
 }
@@ -219,6 +224,13 @@ impl Run<'_> {
     }
 
     async fn drop_sequence(&self, state: &ClusterState, found: &FoundSequence, cascade: bool) -> Result<()> {
+        for name in views_drawing(state, found) {
+            if !cascade {
+                let text = format!("view {name} depends on sequence {}; drop it, or write CASCADE", found.name);
+                return Err(Error::invalid(text).refined(Refinement::HasDependents));
+            }
+            self.run_sql(&format!("DROP VIEW IF EXISTS {} CASCADE", name.quoted())).await?;
+        }
         for (table, column) in state.columns_drawing(found) {
             self.engine.drop_default_drawing(found, (&table.name, &column), cascade, self.caller).boxed().await?;
         }

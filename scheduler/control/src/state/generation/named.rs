@@ -8,6 +8,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     limits::too_large,
+    text_types::MarkedType,
 };
 use arrow::datatypes::DataType;
 use serde::{Deserialize, Serialize};
@@ -93,6 +94,17 @@ impl NamedSequence {
     #[must_use]
     pub fn call(id: u32) -> String {
         format!("nextval('#{id}')")
+    }
+
+    /// The key of a sequence's name among the bindings of a view or function. Its value is the ID.
+    #[must_use]
+    pub fn binding(written: &str) -> String {
+        format!("{written}\tsequence\t")
+    }
+
+    /// The IDs of the sequences among bindings.
+    pub fn bound(bindings: &BTreeMap<String, String>) -> impl Iterator<Item = u32> {
+        bindings.iter().filter(|(key, _)| key.ends_with("\tsequence\t")).filter_map(|(_, id)| id.parse().ok())
     }
 
     fn found(
@@ -257,6 +269,20 @@ impl ClusterState {
             all.extend(identities.chain(calling).map(|column| (Arc::clone(table), column.clone())));
         }
         all
+    }
+
+    /// The IDs in a table's columns and defaults that no enum type or sequence has.
+    pub(in crate::state) fn missing_objects(&self, table: &Table) -> Vec<u32> {
+        let (generation, defaults) =
+            (table.generation().unwrap_or_default(), table.constraints().unwrap_or_default().defaults);
+        let fields = table.schema.0.fields();
+        let called = fields.iter().filter_map(|field| defaults.get(field.name())).flat_map(|sql| {
+            sql.split("nextval('#").skip(1).filter_map(|rest| rest.split_once("')")?.0.parse::<u32>().ok())
+        });
+        let drawn = generation.identities.keys().filter_map(|column| generation.drawn_by(column));
+        let types = fields.iter().filter_map(|field| MarkedType::enum_of(field));
+        let sequences = called.chain(drawn).filter(|id| self.sequence(*id).is_none());
+        types.filter(|id| self.enum_type(*id).is_none()).chain(sequences).collect()
     }
 
     /// An ID that no sequence or type has, from a random number.

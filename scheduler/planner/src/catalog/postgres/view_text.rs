@@ -6,13 +6,17 @@ use ancho_common::{
     walk::{walk_expressions, walk_relations},
 };
 use ancho_control::state::{
-    Comments, Schema, TableName, View,
+    Comments, EnumType, NamedSequence, Schema, TableName, View,
     functions::{Bindings, bound_function},
 };
-use ancho_sql::{ast::catalog_forms::output_names, parse::parse_with};
+use ancho_sql::{
+    ast::{catalog_forms::output_names, sequence_calls},
+    parse::parse_with,
+    passes::reference_of,
+};
 use datafusion::{
     logical_expr::sqlparser::{
-        ast::{Expr, ObjectName, ObjectNamePart, Query, Statement as Sql},
+        ast::{Expr, Function, FunctionArguments, Ident, ObjectName, ObjectNamePart, Query, Spanned, Statement as Sql},
         tokenizer::Location,
     },
     sql::parser::Statement,
@@ -41,7 +45,7 @@ impl Catalog {
         let Statement::Statement(mut statement) = parsed.ok()? else { return None };
         let Sql::Query(query) = statement.as_mut() else { return None };
         ancho_sql::limits::admit_parsed(query).ok()?;
-        let text = with_schemas(sql, self.missing_schemas(query, &reads, &bindings)?);
+        let text = edited(sql, self.changed_names(query, &reads, &bindings)?);
         let wanted = Vec::from_iter(view.columns.iter().map(|column| column.name.clone()));
         let outputs = || match self.state.view(&view.name) {
             Some(view) => Some(view.outputs.clone()),
@@ -55,13 +59,8 @@ impl Catalog {
         Some(format!("SELECT {names} FROM ({text}) AS {} ({names})", quote_ident(&view.name.table)))
     }
 
-    /// Where a name starts that the session's search path would not find, and its schema.
-    fn missing_schemas(
-        &self,
-        query: &mut Query,
-        reads: &[TableName],
-        bindings: &Bindings,
-    ) -> Option<BTreeMap<Location, String>> {
+    /// What the names need that the session's search path would not find, or whose objects were renamed.
+    fn changed_names(&self, query: &mut Query, reads: &[TableName], bindings: &Bindings) -> Option<Edits> {
         let mut missing = BTreeMap::new();
         let functions = Vec::from_iter(bindings.iter().filter_map(|(key, schema)| bound_function(key, schema)));
         let _: ControlFlow<()> = walk_expressions(&*query, |part| {
@@ -70,16 +69,18 @@ impl Catalog {
                 && let Some(called) = functions.iter().find(|called| called.name.table == folded(name))
                 && !self.search_path(false).contains(&called.name.schema.as_str())
             {
-                missing.insert(name.span.start, called.name.schema.clone());
+                missing.insert(name.span.start, prefix(name, &called.name.schema));
             }
             if let Expr::Cast { data_type, .. } = part
-                && let Some(ObjectName(parts)) = crate::catalog::object_ids::custom_name(&mut data_type.clone())
-                && let [ObjectNamePart::Identifier(name)] = parts.as_slice()
-                && let Some(id) = bindings.get(&ancho_control::state::EnumType::binding(None, &folded(name)))
+                && let Some(name) = crate::catalog::object_ids::custom_name(&mut data_type.clone())
+                && let Some(written) = reference_of(name)
+                && let Some(id) = bindings.get(&EnumType::binding(written.schema(), written.table()))
                 && let Some(own) = id.parse().ok().and_then(|id| self.state.enum_type(id))
-                && !self.is_type_in_path(&own.name)
             {
-                missing.insert(name.span.start, own.name.schema.clone());
+                missing.insert(name.span().start, (name.span().end, self.type_name(&own.name)));
+            }
+            if let Expr::Function(call) = part {
+                missing.extend(self.sequence_named_in(call, bindings));
             }
             ControlFlow::Continue(())
         });
@@ -102,22 +103,39 @@ impl Catalog {
                 let schema = bindings.get(&table).map_or(DEFAULT_SCHEMA, String::as_str);
                 let found = self.find(schema, &table).and_then(|oid| self.relations.get(&oid));
                 if found.is_none_or(|found| !self.is_in_path(found)) {
-                    missing.insert(name.span.start, schema.to_owned());
+                    missing.insert(name.span.start, prefix(name, schema));
                 }
             }
             ControlFlow::Continue(())
         });
         Some(missing)
     }
+
+    fn sequence_named_in(&self, call: &Function, bindings: &Bindings) -> Option<(Location, (Location, String))> {
+        NamedSequence::bound(bindings).next()?;
+        let mut call = call.clone();
+        let id = bindings.get(&NamedSequence::binding(sequence_calls::name_in(&mut call)?))?.parse::<u32>().ok()?;
+        let FunctionArguments::List(list) = &call.args else { return None };
+        let (span, name) = (list.args.first()?.span(), self.short_name(self.relations.get(&id)?));
+        Some((span.start, (span.end, format!("'{}'", name.replace('\'', "''")))))
+    }
 }
 
-fn with_schemas(sql: &str, mut schemas: BTreeMap<Location, String>) -> String {
-    let (mut text, mut at) = (String::new(), Location::new(1, 1));
+/// By the start of a part of a text: its end, and what takes its place.
+type Edits = BTreeMap<Location, (Location, String)>;
+
+fn prefix(name: &Ident, schema: &str) -> (Location, String) {
+    (name.span.start, format!("{}.", quote_ident(schema)))
+}
+
+fn edited(sql: &str, mut edits: Edits) -> String {
+    let (mut text, mut at, mut resumes) = (String::new(), Location::new(1, 1), Location::new(1, 1));
     for letter in sql.chars() {
-        if let Some(schema) = schemas.remove(&at) {
-            text += &format!("{}.", quote_ident(&schema));
+        if let Some((end, new)) = edits.remove(&at) {
+            text += &new;
+            resumes = end;
         }
-        text.push(letter);
+        text.extend((at >= resumes).then_some(letter));
         at = if letter == '\n' { Location::new(at.line + 1, 1) } else { Location::new(at.line, at.column + 1) };
     }
     text
