@@ -146,7 +146,7 @@ impl Side {
                 let answer = rows(&port, sql).await;
                 let answer = answer.map_err(|error| error.as_db_error().map(|own| format!("{:?} {own}", own.code())));
                 answers.push(format!("{name}, PostgreSQL: {sql}: {answer:?}"));
-                let response = http.post(format!("{url}/v1/sql")).bearer_auth(key).body(sql).send().await?;
+                let response = http.post(format!("{url}/v1/sql")).bearer_auth(key).body(sql.to_owned()).send().await?;
                 answers.push(format!("{name}, HTTP: {sql}: {} {}", response.status(), response.text().await?.trim()));
             }
         }

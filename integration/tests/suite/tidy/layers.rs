@@ -119,7 +119,7 @@ fn crates_depend_only_on_the_layers_below() {
 fn lines_with(patterns: &[&str], allowed: &str) -> Vec<String> {
     let mut found = Vec::new();
     for (path, product) in product_sources().iter().filter(|(path, _)| !path.starts_with(allowed)) {
-        let lines = product.lines().filter(reads);
+        let lines = product.lines().filter(|line| patterns.iter().any(|pattern| line.contains(pattern)));
         found.extend(lines.map(|line| format!("{path}: {}", line.trim())));
     }
     found
@@ -247,7 +247,7 @@ fn lines_that_read_messages(source: &str) -> Vec<String> {
             || names.iter().any(|name| line.contains(name) && line.split(name).skip(1).any(is_searched))
     };
     let joined = source.lines().map(str::trim).collect::<Vec<_>>().join("\n").replace("\n.", ".");
-    joined.lines().filter(|line| patterns.iter().any(|pattern| line.contains(pattern))).map(str::to_owned).collect()
+    joined.lines().filter(reads).map(str::to_owned).collect()
 }
 
 #[test]
