@@ -131,6 +131,10 @@ impl StatementContext {
             let statement = self.parse(text, state)?;
             self.authorize(&statement, state)?;
             for need in Self::needs_of(&statement, state)? {
+                if let Need::DropSchema(schema) = &need {
+                    let dropped = state.listed().filter(|table| table.name.schema == *schema);
+                    modes.extend(dropped.map(|table| (table.id, LockMode::AccessExclusive)));
+                }
                 let Some((name, mode)) = implied(&need, sql.verb(), strongest) else { continue };
                 // Changing a view leaves its tables alone.
                 if mode == LockMode::AccessShare || state.view(name).is_none() {
