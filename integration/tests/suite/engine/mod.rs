@@ -9,6 +9,7 @@ mod indexes;
 mod integrity;
 mod resources;
 mod settings;
+mod uncommitted;
 mod updates;
 
 use ancho_common::error::ErrorKind;
