@@ -222,7 +222,8 @@ impl Need {
                 format!("the role admin, or ADMIN OPTION on role {role}")
             }),
             Self::WholeDefinition(name) => {
-                access.unless(access.sees_all_columns(name), || format!("a privilege on table {name}"))
+                let part = if access.sees(name) { "all columns of " } else { "" };
+                access.unless(access.sees_all_columns(name), || format!("a privilege on {part}table {name}"))
             }
             Self::Table(Privilege::Select, name) => state.check_read(access, name),
             // For `DROP … IF EXISTS` and `CREATE OR REPLACE` of what the user is about to create.

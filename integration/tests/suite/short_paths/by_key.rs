@@ -116,8 +116,8 @@ async fn under_a_policy(paths: &Paths<'_>) -> Result<()> {
     for client in [&paths.short, &paths.ordinary] {
         client.update("SET ROLE clerk").await?;
     }
-    paths.check("UPDATE @.t SET n = n + 1 WHERE k = 70", None, Ok(1), SHORT).await?;
-    paths.check("UPDATE @.t SET n = n + 9 WHERE k = 70", None, Err("42501"), ORDINARY).await?;
+    paths.check("UPDATE @.t SET n = n + 1 WHERE k = 69", None, Ok(1), SHORT).await?;
+    paths.check("UPDATE @.t SET n = n + 9 WHERE k = 69", None, Err("42501"), ORDINARY).await?;
     for client in [&paths.short, &paths.ordinary] {
         client.update("RESET ROLE").await?;
     }
