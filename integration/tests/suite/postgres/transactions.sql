@@ -26,6 +26,9 @@ SELECT current_setting('application_name'), pg_catalog.set_config('application_n
 BEGIN; SELECT set_config('application_name', 'e', true); SHOW application_name; COMMIT; SHOW application_name
 PREPARE p (int) AS SELECT k, $2::text FROM t WHERE k = $1
 PREPARE p AS SELECT 1
+PREPARE c AS SELECT $1 || 1::bigint, 2.5 || $2, true || $3, DATE '2020-01-02' || $4
+EXECUTE c ('a', 'b', 'c', 'd')
+DEALLOCATE c
 EXECUTE p ('2', 'it''s $1')
 EXECUTE p (2)
 PREPARE q AS UPDATE t SET v = 0-$1 WHERE k = 2 RETURNING v; EXECUTE q (-22); DEALLOCATE q

@@ -151,11 +151,16 @@ impl Binder<'_> {
         mut right: Expr,
         scope: &Scope<'_>,
     ) -> Result<Expr> {
-        // A parameter beside an array is an array, and not an element.
+        // A parameter beside an array is an array, and not an element. Beside a number or a time it is a string.
         if *op == BinaryOperator::StringConcat && self.is_postgresql() {
-            let list = |of: &Expr| of.get_type(scope.schema).ok().filter(|own| matches!(own, DataType::List(_)));
-            type_parameter(&mut left, || list(&right));
-            type_parameter(&mut right, || list(&left));
+            let beside = |other: &Expr| match other.get_type(scope.schema).ok()? {
+                list @ DataType::List(_) => Some(list),
+                own => {
+                    (own.is_numeric() || own.is_temporal() || own == DataType::Boolean).then_some(DataType::Utf8View)
+                }
+            };
+            type_parameter(&mut left, || beside(&right));
+            type_parameter(&mut right, || beside(&left));
         }
         let mut raw = RawBinaryExpr { op: op.clone(), left, right };
         for rule in RULES.iter() {
