@@ -1,5 +1,5 @@
 //! Clients of the PostgreSQL port, and their comparison with PostgreSQL itself.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use ancho_benchmarks::python::PythonEnv;
 use ancho_integration::{cluster::in_process::ClusterBuilder, postgres::Postgres, turns};
@@ -48,9 +48,9 @@ pub(crate) async fn compare_lines(script: &str, urls: impl Fn(Option<&str>) -> [
     for line in script.lines() {
         let named = line.split_once("> ").filter(|(user, _)| !user.contains(' '));
         let (user, sql) = named.map_or((None, line), |(user, sql)| (Some(user), sql));
-        if !connections.contains_key(&user) {
+        if let Entry::Vacant(entry) = connections.entry(user) {
             let [ours, theirs] = urls(user);
-            connections.insert(user, (connect(&ours).await?, connect(&theirs).await?));
+            entry.insert((connect(&ours).await?, connect(&theirs).await?));
         }
         let (ours, theirs) = &connections[&user];
         let (found, wanted) = (rows(ours, &sql.replace("--+", "")).await, rows(theirs, sql).await);
