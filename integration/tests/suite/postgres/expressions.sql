@@ -33,3 +33,4 @@ SELECT pg_get_viewdef('drawn'::regclass) LIKE '%nextval(''s2''%''ok''::feeling%'
 DROP TABLE s2
 DROP SEQUENCE s2
 DROP SEQUENCE s2 CASCADE; SELECT to_regclass('drawn')
+CREATE TABLE listed (k INT, l feeling[] DEFAULT ARRAY['ok'::feeling], f feeling GENERATED ALWAYS AS (l[1]) STORED); INSERT INTO listed (k) VALUES (1) RETURNING l::text, f

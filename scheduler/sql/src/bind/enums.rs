@@ -26,7 +26,7 @@ use super::{
     calls::arguments_of,
     error::{Result, invalid, unsupported},
     lists::{Operand, keeps_elements, operand},
-    scope::{Relation, Scope, columns_of, project, reference_of},
+    scope::{HIDDEN, Relation, Scope, columns_of, project, reference_of},
     types::SqlType,
 };
 use crate::{
@@ -197,7 +197,8 @@ impl Binder<'_> {
 
     /// Casts the enum columns whose type the plan does not show, so that a view or a new table has it.
     pub(super) fn show_enums(&self, mut rows: Relation) -> Result<Relation> {
-        if !rows.columns.iter().any(|own| own.sql_type.is_of_enum()) {
+        // The hidden columns of defaults and generated columns must stay one projection. Their writer checks the labels.
+        if !rows.columns.iter().any(|own| own.sql_type.is_of_enum() && !own.column.name.starts_with(HIDDEN)) {
             return Ok(rows);
         }
         let (shown, mut values) = (text_types::enums::of_columns(&rows.plan), columns_of(&rows.plan));
