@@ -86,6 +86,8 @@ fn a_list_of_changes_is_one_version_and_rewrites_no_file() {
             (one, "ALTER TABLE s ALTER n TYPE BIGINT", ""),
             (one, "ALTER TABLE s ALTER n RESTART WITH 3000000000", ""),
             (one, "ALTER TABLE s RENAME n TO m; INSERT INTO s DEFAULT VALUES; SELECT n FROM w", "3000000000"),
+            (one, "INSERT INTO s VALUES (1) ON CONFLICT (abs(m)) DO NOTHING", "!0A000"),
+            (one, "INSERT INTO s VALUES (1) ON CONFLICT (m) WHERE m > 0 DO NOTHING", "!0A000"),
             (one, "ALTER TABLE t INHERIT u", "!0A000"),
             (one, "ALTER TABLE t ADD d INT, ADD CONSTRAINT c EXCLUDE (b WITH =)", "!0A000"),
             (one, "ALTER TABLE t ATTACH PARTITION u FOR VALUES IN (1)", "!0A000"),

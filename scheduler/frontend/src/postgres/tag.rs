@@ -45,6 +45,9 @@ impl Tag {
             Verb::Grant | Verb::Revoke if !outer_words(sql).any(|word| word == "ON" || word == "FILES") => {
                 Self::Plain(format!("{} ROLE", verb.keywords()))
             }
+            Verb::Alter if outer_words(sql).nth(1).as_deref() == Some("DEFAULT") => {
+                Self::Plain("ALTER DEFAULT PRIVILEGES".to_owned())
+            }
             Verb::Create | Verb::Alter | Verb::Drop | Verb::Discard => {
                 let mut words = outer_words(sql)
                     .skip(1)

@@ -5,6 +5,7 @@ pub mod as_of;
 mod asof_join;
 mod builtin_names;
 mod column_names;
+mod conflict_targets;
 mod ddl_spellings;
 mod definitions;
 pub(crate) mod frame_exclusion;
@@ -103,6 +104,7 @@ fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFPars
 }
 
 fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
+    conflict_targets::check(&tokens)?;
     let tokens = subscript_targets::rewritten(builtin_names::rewritten(tokens));
     let tokens = asof_join::marked(identity::rewritten(alter_table::rewritten(definitions::prepared(tokens))))?;
     let tokens = whole_rows::called(frame_exclusion::moved(spellings::rewritten(tokens)));

@@ -5,10 +5,6 @@ use std::{
     collections::{BTreeMap, HashMap},
     fmt,
     hash::{BuildHasher, DefaultHasher, Hash, Hasher, RandomState},
-    sync::{
-        LazyLock,
-        atomic::{AtomicU64, Ordering},
-    },
 };
 
 use ancho_common::{
@@ -25,9 +21,6 @@ use datafusion::common::ScalarValue;
 const MAX_BYTES: usize = 256 << 20;
 /// Offsets count from 1.
 const OFFSETS: u64 = u16::MAX as u64;
-
-/// It starts anywhere in the first half of the blocks, so that a `ctid` from another process is unknown here.
-static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(RandomState::new().hash_one(0) >> 17));
 
 /// A number, which is written as PostgreSQL's block and offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,7 +89,9 @@ impl Ctids {
             return Err(too_large(format!("a transaction may read the ctid of {} MiB of keys", MAX_BYTES >> 20)));
         }
         let count = keys.num_rows() as u64;
-        let first = NEXT.fetch_add(count, Ordering::Relaxed);
+        // It starts anywhere in the first half of the blocks, so that a `ctid` of another transaction is unknown here.
+        let next = self.issued.last_key_value().map(|(first, (_, keys))| first + keys.num_rows() as u64);
+        let first = next.unwrap_or_else(|| RandomState::new().hash_one(0) >> 17);
         self.bytes = bytes;
         self.issued.insert(first, (revision, keys));
         Ok((first..first + count).map(Ctid).collect())
