@@ -359,4 +359,15 @@ mod tests {
         assert_eq!(details.indexes["recent"].keys[0].value.sql(str::to_uppercase), "lower(EMAIL)");
         assert_eq!(serde_json::to_string(&details).unwrap(), stored);
     }
+
+    #[test]
+    fn stored_computed_keys_collations_and_included_columns_are_read() {
+        let stored = include_str!("../../../../integration/fixtures/table_details/constraints.json");
+        let constraints: Constraints = serde_json::from_str(stored).unwrap();
+        let keys = r#"in_dialect('postgresql', CASE WHEN ("b" > 0) THEN lower("email") END)"#;
+        assert_eq!(constraints.named["live"].computed_keys(), Some(keys));
+        let details = constraints.details().unwrap();
+        assert_eq!(details.columns["email"].collation.as_deref(), Some("C"));
+        assert_eq!(details.form_of_key(false, &["b".to_owned()]).included, ["c"]);
+    }
 }
