@@ -102,20 +102,19 @@ fn do_blocks_give_the_answers_of_postgresql() {
 }
 
 #[test]
-fn a_write_from_before_a_lock_commits_after_it() {
+fn a_lock_waits_for_an_open_write_and_a_copy_for_the_lock() {
     run(async {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().start().await?;
         let (holder, writer) = (connect(&cluster.postgres_url()).await?, connect(&cluster.postgres_url()).await?);
-        let (id, writer) = (process_id(&writer).await?, Arc::new(writer));
+        let (id, holder) = (process_id(&holder).await?, Arc::new(holder));
         rows(&holder, "CREATE TABLE t (k INT)").await?;
         rows(&writer, "BEGIN; INSERT INTO t VALUES (1)").await?;
-        rows(&holder, "BEGIN; LOCK t IN SHARE MODE").await?;
-        let commit = start(&writer, "COMMIT");
-        wait_for_waiter(&holder, &id).await?;
+        let lock = start(&holder, "BEGIN; LOCK t IN SHARE MODE");
+        wait_for_waiter(&writer, &id).await?;
         ensure!(first_column(&cluster.client()?.query("SELECT count(*) FROM t").await?)? == ["0"]);
-        rows(&holder, "COMMIT").await?;
-        ensure!(commit.await? == "[]" && rows(&holder, "SELECT * FROM t").await? == ["1"]);
+        rows(&writer, "COMMIT").await?;
+        ensure!(lock.await? == "[]" && rows(&holder, "SELECT * FROM t; COMMIT").await? == ["1"]);
 
         // `COPY` takes no lock, and waits at its commit.
         rows(&holder, "BEGIN; LOCK t IN SHARE MODE").await?;
