@@ -120,6 +120,14 @@ fn writes_between_changes_of_columns_rewrite_no_file() {
             (one, &past(2), "0"),
         ])
         .await?;
+        // Also once a partition has had more commits than it remembers.
+        let version: u64 = rows(one, &VERSION.replace("'t'", "'u'")).await?.concat().parse()?;
+        for _ in 0..64 {
+            rows(one, "INSERT INTO u VALUES (0, '')").await?;
+        }
+        let past = |earlier: u64| format!("SELECT count(*), count(b) FROM u FOR VERSION AS OF {}", version - earlier);
+        check(&[(one, &past(0), "50001|50000"), (one, &past(1), "50000|50000"), (one, &past(2), "50000|50000")])
+            .await?;
         cluster.stop().await
     });
 }

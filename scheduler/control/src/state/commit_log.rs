@@ -23,7 +23,7 @@ const CHUNK: usize = 512;
 /// The commits of all tables, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CommitLog {
-    /// For each commit: table, version, time, number of partitions, and their ids.
+    /// For each commit: table, version, time, number of partitions, and their ids, one for each version that they got.
     chunks: SharedMap<u64, Vec<u64>>,
     /// Length of all chunks together.
     numbers: usize,
@@ -89,6 +89,33 @@ impl CommitLog {
             }
         }
         (reached == table.version).then_some(later)
+    }
+
+    /// Attributes the changes of the commit before a table's `version` to that version, so that readers see both or neither.
+    pub(super) fn absorb_previous(&mut self, table: TableId, version: u64) {
+        let mut moved: Vec<u64> = Vec::new();
+        self.edit_partitions(table, version.saturating_sub(1), |partitions| moved.append(partitions));
+        self.edit_partitions(table, version, |partitions| partitions.append(&mut moved));
+    }
+
+    fn edit_partitions(&mut self, table: TableId, version: u64, edit: impl FnOnce(&mut Vec<u64>)) {
+        let found = self.chunks.iter().rev().find_map(|(number, chunk)| {
+            let mut start: usize = 0;
+            for commit in commits(chunk) {
+                if commit.table == table && commit.version == version {
+                    return Some((*number, start, commit.partitions.to_vec()));
+                }
+                start += 4 + commit.partitions.len();
+            }
+            None
+        });
+        let Some((number, start, mut partitions)) = found else { return };
+        let Some(chunk) = self.chunks.get_mut(&number) else { return };
+        let count = partitions.len();
+        edit(&mut partitions);
+        self.numbers = (self.numbers + partitions.len()).saturating_sub(count);
+        chunk[start + 3] = partitions.len() as u64;
+        chunk.splice(start + 4..start + 4 + count, partitions);
     }
 
     /// A transaction's table may be older than the log.

@@ -356,6 +356,7 @@ impl ClusterState {
         self.record_alteration(id, draft.committed_change(), write_id, draft.at_ms)?;
         if let Some(table) = self.tables.get_mut(&id).filter(|_| !draft.parts.is_empty()) {
             draft.settle_parts(Arc::make_mut(table));
+            self.commit_log.absorb_previous(id, table.version);
         }
         Ok(())
     }
