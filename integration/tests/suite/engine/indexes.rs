@@ -121,7 +121,7 @@ fn indexes_of_tables_change_what_is_read_and_nothing_else() {
             ("CREATE TABLE x (k BIGINT) WITH (indexes = 'k, k')", ErrorKind::Invalid, "twice"),
             ("CREATE INDEX i ON t (nothing)", ErrorKind::Invalid, "nothing"),
             ("CREATE UNIQUE INDEX ON t (town)", ErrorKind::Invalid, "duplicate value"),
-            ("CREATE UNIQUE INDEX ON t ((v + 1))", ErrorKind::Unsupported, "over an expression"),
+            ("CREATE UNIQUE INDEX ON t ((v % 2))", ErrorKind::Invalid, "duplicate value"),
             ("CREATE INDEX ON t (nothing)", ErrorKind::Invalid, "nothing"),
             ("CREATE INDEX ON nothing (v)", ErrorKind::NotFound, "nothing"),
         ] {
