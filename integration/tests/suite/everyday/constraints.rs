@@ -145,6 +145,7 @@ mod full {
         ),
         ("DROP INDEX by_b", "0"),
         ("DROP INDEX by_b", "!42P01 index by_b"),
+        ("DROP INDEX IF EXISTS by_b", "0"),
         ("INSERT INTO c VALUES (0, 3)", "1"),
         ("ALTER TABLE c DROP COLUMN z", "0"),
         ("ALTER TABLE c DROP CONSTRAINT c_check", "!42P01 c_check"),

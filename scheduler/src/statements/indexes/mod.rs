@@ -216,6 +216,13 @@ impl IndexChange {
             }
             return if if_exists { Ok(0) } else { Err(missing()) };
         };
+        // Release 0.2.0 knows no index of a constraint, and programs may rely on `IF EXISTS` to skip it.
+        if matches!(self, Self::Drop)
+            && (if_exists || !engine.dialect().is_postgresql())
+            && !table.constraints()?.index_forms()?.contains_key(&index.table)
+        {
+            return if if_exists { Ok(0) } else { Err(missing()) };
+        }
         if let Self::Rename(to) = self
             && !table.primary_key.is_empty()
             && table.key_name() == index.table
