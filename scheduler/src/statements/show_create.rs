@@ -10,7 +10,7 @@ use ancho_common::{
     text_types::MarkedType,
 };
 use ancho_control::state::{
-    CONSTRAINTS, ClusterState, Comments, Table, TableName, View,
+    CONSTRAINTS, ClusterState, Comments, ConstraintKind, Table, TableName, View,
     functions::{Signature, bound_function, no_function},
     is_temporary_schema,
     lookup::existing,
@@ -163,7 +163,8 @@ fn definition(state: &ClusterState, table: &Table, states_local: bool) -> Result
     // These only name what the option `indexes` lists. A unique index also has its constraint among the elements.
     let constraints = table.constraints()?;
     for (name, form) in &constraints.index_forms()? {
-        let is_computed = constraints.named.get(name).is_some_and(|own| own.computed_keys().is_some());
+        let is_computed =
+            constraints.named.get(name).is_some_and(|own| matches!(own.kind(), ConstraintKind::UniqueKeys(_)));
         let kind = if is_computed { "UNIQUE INDEX" } else { "INDEX" };
         text += &format!(";\nCREATE {kind} {} ON {} {}", identifier(name), qualified(&table.name), index_form(form));
     }

@@ -7,7 +7,7 @@ use ancho_common::{
     dialect::SqlDialect,
     error::{Error, Result},
 };
-use ancho_control::state::Constraint;
+use ancho_control::state::{Constraint, ConstraintKind};
 use arrow::{
     array::{ArrayRef, RecordBatch},
     compute::cast,
@@ -37,7 +37,7 @@ pub(crate) struct ComputedKeys {
 impl ComputedKeys {
     /// `None` for a constraint of another kind.
     pub(crate) async fn of(session: &SessionState, table: &Schema, constraint: &Constraint) -> Result<Option<Self>> {
-        let Some(list) = constraint.computed_keys() else { return Ok(None) };
+        let ConstraintKind::UniqueKeys(list) = constraint.kind() else { return Ok(None) };
         let keys = match text::parse(&format!("({list}, NULL)"))? {
             SqlExpr::Tuple(keys) => Vec::from_iter(keys.iter().take(keys.len() - 1).map(text::to_sql)),
             _ => return Err(Error::internal("the keys of a unique index cannot be read")),

@@ -10,7 +10,7 @@ use ancho_common::{
 };
 use ancho_control::{
     sessions::wait::wait_loaded,
-    state::{ClusterState, Constraint, Table},
+    state::{ClusterState, Constraint, ConstraintKind, Table},
 };
 use ancho_planner::{
     attempt::Attempt, catalog::drafts, distribute::topology::StagedWrites, options::PlanOptions, reads::ReadSet,
@@ -54,7 +54,7 @@ async fn conditions(
 ) -> Result<Vec<(Arc<dyn PhysicalExpr>, String)>> {
     let (mut violations, mut conditions) = (Vec::new(), Vec::new());
     for (name, constraint) in constraints {
-        if let Some(condition) = constraint.check.as_ref().filter(|_| !constraint.is_unique()) {
+        if let ConstraintKind::Check(condition) = constraint.kind() {
             let error = dialect.reported(check_violation(table, name, condition, constraint));
             // Another SQLSTATE than that of a `CHECK` reaches the tasks in the error's mark.
             violations.push(if error.condition == Some(Condition::CheckViolation) {
@@ -62,7 +62,7 @@ async fn conditions(
             } else {
                 error.to_string()
             });
-            conditions.push(condition.as_str());
+            conditions.push(condition);
         }
     }
     if conditions.is_empty() {

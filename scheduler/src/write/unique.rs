@@ -15,7 +15,9 @@ use ancho_common::{
     release::ClusterVersion,
     spec::settings::keeps_repeats,
 };
-use ancho_control::state::{ClusterState, ColumnSummary, CommittedPart, Constraint, Partition, StagedPart, Table};
+use ancho_control::state::{
+    ClusterState, ColumnSummary, CommittedPart, Constraint, ConstraintKind, Partition, StagedPart, Table,
+};
 use ancho_planner::distribute::topology::StagedWrites;
 use arrow::datatypes::Schema;
 
@@ -25,14 +27,17 @@ use super::Writer;
 pub(super) fn enforced(table: &Table, constraints: &[(String, Constraint)]) -> Vec<(String, Constraint)> {
     let has_key = !table.primary_key.is_empty() && !keeps_repeats(&table.params);
     let is_implied = |columns: &[String]| has_key && table.primary_key.iter().all(|key| columns.contains(key));
-    let is_needed =
-        |own: &Constraint| own.computed_keys().is_some() || (own.check.is_none() && !is_implied(&own.columns));
+    let is_needed = |own: &Constraint| match own.kind() {
+        ConstraintKind::Check(_) => false,
+        ConstraintKind::Unique => !is_implied(&own.columns),
+        ConstraintKind::UniqueKeys(_) => true,
+    };
     constraints.iter().filter(|(_, found)| is_needed(found)).cloned().collect()
 }
 
 /// Whether the duplicates of a row are in its partition.
 fn is_local(unique: &Constraint, partitioner: &Partitioner) -> bool {
-    unique.check.is_none() && decide_partition(&unique.columns, partitioner)
+    unique.kind() == ConstraintKind::Unique && decide_partition(&unique.columns, partitioner)
 }
 
 /// Whether rows that are equal in these columns always share a partition. A table without partition columns may get more

@@ -57,6 +57,18 @@ pub struct Constraint {
     pub validated: bool,
 }
 
+/// What a [`Constraint`] demands.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConstraintKind<'a> {
+    /// This condition.
+    Check(&'a str),
+    /// Unique values in its columns.
+    Unique,
+    /// Unique values of this list of expressions. To users it is an index, not a constraint.
+    UniqueKeys(&'a str),
+}
+
 /// New constraints for a table, with what must change in the same step.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ConstraintChange {
@@ -109,18 +121,19 @@ impl Constraint {
         Self { columns, check: Some(format!("{COMPUTED}{})", keys.join(", "))), validated: false }
     }
 
-    /// The list of such keys.
     #[doc(hidden)]
     #[must_use]
-    pub fn computed_keys(&self) -> Option<&str> {
-        self.check.as_deref()?.strip_prefix(COMPUTED)?.strip_suffix(')')
+    pub fn kind(&self) -> ConstraintKind<'_> {
+        let Some(check) = &self.check else { return ConstraintKind::Unique };
+        let keys = check.strip_prefix(COMPUTED).and_then(|rest| rest.strip_suffix(')'));
+        keys.map_or(ConstraintKind::Check(check), ConstraintKind::UniqueKeys)
     }
 
     /// Whether it compares rows with each other.
     #[doc(hidden)]
     #[must_use]
     pub fn is_unique(&self) -> bool {
-        self.check.is_none() || self.computed_keys().is_some()
+        !matches!(self.kind(), ConstraintKind::Check(_))
     }
 
     /// Whether it is a `CHECK (column IS NOT NULL)`.

@@ -11,7 +11,7 @@ use ancho_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterState, Constraints, Table};
+use super::{ClusterState, ConstraintKind, Constraints, Table};
 
 /// The key among the defaults, which no column has as its name.
 pub(super) const ENTRY: &str = "__ancho_details";
@@ -287,7 +287,7 @@ impl Constraints {
         })?;
         for index in dropped {
             if self.indexes.remove(&index).is_some() {
-                self.named.retain(|other, constraint| *other != index || constraint.check.is_some());
+                self.named.retain(|other, constraint| *other != index || constraint.kind() != ConstraintKind::Unique);
             }
         }
         Ok(())
@@ -312,7 +312,8 @@ impl Constraints {
     pub fn forget_indexes(&mut self, is_taken: impl Fn(&str) -> bool) -> Result<()> {
         for name in self.index_forms()?.into_keys().filter(|name| is_taken(name)) {
             let columns = self.indexes.remove(&name);
-            let is_computed = self.named.get(&name).is_some_and(|own| own.computed_keys().is_some());
+            let is_computed =
+                self.named.get(&name).is_some_and(|own| matches!(own.kind(), ConstraintKind::UniqueKeys(_)));
             let mut numbered = (1..=u16::MAX).take_while(|_| is_computed).map(|number| format!("{name}{number}"));
             let to = numbered.find(|to| !is_taken(to) && !self.named.contains_key(to));
             if let Some(to) = &to {
@@ -365,7 +366,7 @@ mod tests {
         let stored = include_str!("../../../../integration/fixtures/table_details/constraints.json");
         let constraints: Constraints = serde_json::from_str(stored).unwrap();
         let keys = r#"in_dialect('postgresql', CASE WHEN ("b" > 0) THEN lower("email") END)"#;
-        assert_eq!(constraints.named["live"].computed_keys(), Some(keys));
+        assert_eq!(constraints.named["live"].kind(), ConstraintKind::UniqueKeys(keys));
         let details = constraints.details().unwrap();
         assert_eq!(details.columns["email"].collation.as_deref(), Some("C"));
         assert_eq!(details.form_of_key(false, &["b".to_owned()]).included, ["c"]);

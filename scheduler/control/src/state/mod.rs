@@ -129,9 +129,9 @@ pub use command::{
 #[doc(hidden)]
 pub use comments::MAX_COMMENT_BYTES;
 pub use comments::{CommentTarget, Comments};
-#[doc(hidden)]
-pub use constraints::KEY_NAME;
 pub use constraints::{CONSTRAINTS, Constraint, ConstraintChange, Constraints};
+#[doc(hidden)]
+pub use constraints::{ConstraintKind, KEY_NAME};
 #[doc(hidden)]
 pub use departures::DepartureChange;
 #[doc(hidden)]

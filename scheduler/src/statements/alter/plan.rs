@@ -13,7 +13,7 @@ use ancho_common::{
     table_options::TableOptions,
 };
 use ancho_control::state::{
-    ClusterState, Command, GenerationChange, KEY_NAME, Table,
+    ClusterState, Command, ConstraintKind, GenerationChange, KEY_NAME, Table,
     alter::keeps_values,
     details::{Details, IndexForm},
 };
@@ -324,7 +324,9 @@ impl Plan {
         };
         let is_usable =
             form.predicate.is_none() && form.keys == IndexForm::plain(&form.key_columns().unwrap_or_default()).keys;
-        let Some(unique) = change.constraints.named.remove(index).filter(|own| own.check.is_none() && is_usable) else {
+        let Some(unique) =
+            change.constraints.named.remove(index).filter(|own| own.kind() == ConstraintKind::Unique && is_usable)
+        else {
             let text = format!("index {index} must be unique, over columns in their default order, and without WHERE");
             return Err(Error::invalid(text).refined(Refinement::WrongObjectType));
         };
@@ -399,8 +401,10 @@ impl Plan {
         }
         let mut change = unchanged(state, table)?;
         // A unique index with computed keys is stored among the constraints, but is none.
-        if let Some(dropped) = change.constraints.named.remove(name).filter(|own| own.computed_keys().is_none()) {
-            if dropped.check.is_none() {
+        if let Some(dropped) =
+            change.constraints.named.remove(name).filter(|own| !matches!(own.kind(), ConstraintKind::UniqueKeys(_)))
+        {
+            if dropped.kind() == ConstraintKind::Unique {
                 change.constraints.edit_details(|details| details.forget_key(false, &dropped.columns))?;
             }
             if !change.constraints.indexes.contains_key(name) {

@@ -9,7 +9,8 @@ use ancho_common::{
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
 };
 use ancho_control::state::{
-    ClusterState, Command, ConstraintChange, Generation, GenerationChange, Table, check_layout, lookup::still_loading,
+    ClusterState, Command, ConstraintChange, ConstraintKind, Generation, GenerationChange, Table, check_layout,
+    lookup::still_loading,
 };
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::Expr as SqlExpr};
 
@@ -194,9 +195,13 @@ pub(crate) fn add_index(
 /// A unique index goes with its constraint. The index itself stays while it has another name.
 pub(crate) fn drop_index(table: &Table, change: &mut ConstraintChange, name: &str) {
     let constraints = &mut change.constraints;
-    constraints.named.retain(|other, found| other != name || found.computed_keys().is_none());
+    constraints.named.retain(|other, found| other != name || !matches!(found.kind(), ConstraintKind::UniqueKeys(_)));
     let Some(columns) = constraints.indexes.remove(name) else { return };
-    if constraints.named.get(name).is_some_and(|found| found.check.is_none() && found.columns == columns) {
+    if constraints
+        .named
+        .get(name)
+        .is_some_and(|found| found.kind() == ConstraintKind::Unique && found.columns == columns)
+    {
         constraints.named.remove(name);
     }
     if !constraints.indexes.values().any(|other| *other == columns) {

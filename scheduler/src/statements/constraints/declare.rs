@@ -12,7 +12,8 @@ use ancho_common::{
     walk::{walk_expressions, walk_expressions_mut},
 };
 use ancho_control::state::{
-    Constraint, Constraints, GeneratedColumn, Generation, Identity, MAX_NAME_BYTES, NewTable, Table, TableName,
+    Constraint, ConstraintKind, Constraints, GeneratedColumn, Generation, Identity, MAX_NAME_BYTES, NewTable, Table,
+    TableName,
 };
 use ancho_planner::{catalog::session_functions, distribute::topology::Topology};
 use ancho_sql::passes::locate_in_row;
@@ -218,7 +219,7 @@ impl Declared {
         }
         // As PostgreSQL names them.
         let mut parts = vec![table.name.table.as_str()];
-        if constraint.check.is_none() || constraint.columns.len() == 1 {
+        if constraint.kind() == ConstraintKind::Unique || constraint.columns.len() == 1 {
             parts.extend(constraint.columns.iter().map(String::as_str));
         }
         let stem: String = parts.join("_").chars().take(MAX_NAME_BYTES / 5).collect();

@@ -5,7 +5,7 @@ use ancho_common::{
     error::{Error, Result},
     table_options::{INDEXES, TableOptions, index_list},
 };
-use ancho_control::state::{ClusterState, Table, lookup::existing};
+use ancho_control::state::{ClusterState, ConstraintKind, Table, lookup::existing};
 use ancho_planner::catalog::object_name;
 use ancho_sql::parse::{
     like::{ALL, CHECKS, DEFAULTS, GENERATED, IDENTITY, KEYS, MARKER, STORAGE},
@@ -46,9 +46,11 @@ pub(crate) fn elements(table: &Table, included: &[&str]) -> Result<Vec<String>> 
         lines.push(format!("PRIMARY KEY ({})", identifiers(&table.primary_key)));
     }
     for (name, constraint) in &constraints.named {
-        let rule = match &constraint.check {
-            Some(condition) if included.contains(&CHECKS) && !constraint.is_unique() => format!("CHECK ({condition})"),
-            None if included.contains(&KEYS) => format!("UNIQUE ({})", identifiers(&constraint.columns)),
+        let rule = match constraint.kind() {
+            ConstraintKind::Check(condition) if included.contains(&CHECKS) => format!("CHECK ({condition})"),
+            ConstraintKind::Unique if included.contains(&KEYS) => {
+                format!("UNIQUE ({})", identifiers(&constraint.columns))
+            }
             _ => continue,
         };
         let remark = if constraint.validated { "" } else { " /* not validated */" };
@@ -110,7 +112,9 @@ fn keep_meanings(create: &mut CreateTable) -> Result<()> {
 
 fn definition(table: &Table, included: &[&str], dialect: SqlDialect) -> Result<CreateTable> {
     let constraints = table.constraints()?;
-    if let Some((name, _)) = constraints.unique().find(|(_, own)| own.check.is_some() && included.contains(&KEYS)) {
+    if let Some((name, _)) =
+        constraints.unique().find(|(_, own)| own.kind() != ConstraintKind::Unique && included.contains(&KEYS))
+    {
         return Err(Error::unsupported(format!(
             "LIKE cannot copy the unique index {name}, which has an expression or WHERE; write EXCLUDING INDEXES"
         )));

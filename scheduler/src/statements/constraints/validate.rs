@@ -9,7 +9,7 @@ use ancho_common::{
     error::{Error, Refinement, Result},
     ids::TableId,
 };
-use ancho_control::state::{ClusterState, Command, Constraint, ConstraintChange, Table};
+use ancho_control::state::{ClusterState, Command, Constraint, ConstraintChange, ConstraintKind, Table};
 use ancho_frontend::caller::Caller;
 use ancho_planner::options::PlanOptions;
 use futures::FutureExt;
@@ -114,7 +114,11 @@ impl StatementContext {
         };
         // What is bound to fail does so before writers notice anything.
         let is_taken = find(&state, table, name)?.is_some() && trial.constraints.named.get(name) != Some(constraint);
-        if is_taken && constraint.check.is_none() && table.has_index(name) && self.dialect().is_postgresql() {
+        if is_taken
+            && constraint.kind() == ConstraintKind::Unique
+            && table.has_index(name)
+            && self.dialect().is_postgresql()
+        {
             return Err(Error::already_exists(format!("index {name} already exists")));
         }
         declare(&state, table, &mut trial)?;

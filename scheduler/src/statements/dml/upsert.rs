@@ -15,7 +15,7 @@ use ancho_common::{
     tree::Tree,
     walk::{Walk, walk_expressions_mut},
 };
-use ancho_control::state::{Table, policies::PolicyCommand};
+use ancho_control::state::{ConstraintKind, Table, policies::PolicyCommand};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{ROWS_SCHEMA, policies::WriteRules},
@@ -210,7 +210,9 @@ impl Upsert {
         let has_primary_key = !table.primary_key.is_empty() && !keeps_repeats(&table.params);
         let mut keys = Vec::from_iter(has_primary_key.then(|| (table.key_name(), table.primary_key.clone())));
         let constraints = table.constraints()?;
-        let unique = constraints.unique().filter(|(_, constraint)| constraint.validated && constraint.check.is_none());
+        let unique = constraints
+            .unique()
+            .filter(|(_, constraint)| constraint.validated && constraint.kind() == ConstraintKind::Unique);
         keys.extend(unique.map(|(name, constraint)| (name.clone(), constraint.columns.clone())));
         match &self.target {
             Some(ConflictTarget::Columns(columns)) => {
@@ -227,7 +229,9 @@ impl Upsert {
         let mut distinct = BTreeSet::new();
         keys.retain(|(_, key)| distinct.insert(key.iter().cloned().collect::<BTreeSet<String>>()));
         let skips_any = self.target.is_none() && matches!(self.action, Action::Skip);
-        if let Some((name, _)) = constraints.unique().find(|(_, constraint)| skips_any && constraint.check.is_some()) {
+        if let Some((name, _)) =
+            constraints.unique().find(|(_, constraint)| skips_any && constraint.kind() != ConstraintKind::Unique)
+        {
             return Err(Error::unsupported(format!(
                 "skipping conflicts is not supported for the unique index {name}, which has an expression or WHERE; \
                  name another key with ON CONFLICT (columns), or use MERGE"

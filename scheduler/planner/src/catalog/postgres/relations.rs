@@ -1,6 +1,6 @@
 //! Turns the tables and views that a user sees into relations and constraints.
 use ancho_common::{alter::visible, dialect::SqlDialect, error::Result, spec::settings::keeps_repeats};
-use ancho_control::state::{ClusterState, Comments, Owned, Table, TableName, details::IndexForm};
+use ancho_control::state::{ClusterState, Comments, ConstraintKind, Owned, Table, TableName, details::IndexForm};
 use arrow::datatypes::Schema;
 
 use super::{
@@ -116,7 +116,7 @@ impl Catalog {
             let is_unique = declared.unique().any(|(unique, _)| unique == name);
             self.add_index(&new, name, form.clone(), is_unique.then_some(Rule::Unique));
         }
-        for (name, stored) in declared.named.into_iter().filter(|(_, own)| own.computed_keys().is_none()) {
+        for (name, stored) in declared.named {
             if !self.sees_columns(&table.name, &stored.columns) {
                 continue;
             }
@@ -128,10 +128,11 @@ impl Catalog {
                     .for_each(|position| new.columns[position - 1].not_null = true);
                 continue;
             }
-            let (rule, index) = match stored.check {
-                Some(sql) => (Rule::Check(plain(unwrapped(&written(&sql)))), 0),
-                None if forms.contains_key(&name) => continue,
-                None => (
+            let (rule, index) = match stored.kind() {
+                ConstraintKind::Check(sql) => (Rule::Check(plain(unwrapped(&written(sql)))), 0),
+                ConstraintKind::UniqueKeys(_) => continue,
+                ConstraintKind::Unique if forms.contains_key(&name) => continue,
+                ConstraintKind::Unique => (
                     Rule::Unique,
                     self.add_index(&new, &name, details.form_of_key(false, &stored.columns), Some(Rule::Unique)),
                 ),
