@@ -147,7 +147,11 @@ impl ReadSet {
             columns: BTreeSet::new(),
             filters: Some(Vec::new()),
         });
-        reads.add(scan, &uncommitted::parts(&table.schema.0));
+        match uncommitted::change(&table.schema.0) {
+            Ok(change) => reads.add(scan, &change.map(|change| change.parts()).unwrap_or_default()),
+            // The scan fails on its owner for the same reason. Until then, nothing narrows it.
+            Err(_) => reads.add(&Scan { projection: None, filters: &[], ..*scan }, &[]),
+        }
     }
 }
 

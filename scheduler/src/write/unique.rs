@@ -63,15 +63,15 @@ pub(crate) struct WrittenKeys {
     pub(super) scope: Scope,
     /// The table's version that the statements were verified on.
     version: u64,
-    /// How many uncommitted changes the columns of `rows` have.
-    changes: usize,
+    /// The uncommitted change that the columns of `rows` have.
+    change: Option<String>,
     pub(super) rows: KeyList,
 }
 
 impl WrittenKeys {
     pub(super) fn new(table: &Table, scope: Scope, constraints: Vec<(String, Constraint)>) -> Self {
-        let changes = uncommitted::parts(&table.schema.0).len();
-        Self { constraints, scope, version: table.version, changes, rows: KeyList::default() }
+        let change = uncommitted::mark(&table.schema.0).cloned();
+        Self { constraints, scope, version: table.version, change, rows: KeyList::default() }
     }
 
     /// The positions of the unique columns.
@@ -85,7 +85,7 @@ impl WrittenKeys {
         if later.scope == Scope::WholeTable {
             self.scope = later.scope;
         }
-        if later.constraints == self.constraints && later.changes == self.changes {
+        if later.constraints == self.constraints && later.change == self.change {
             self.rows.append(later.rows);
         } else {
             // The transaction has altered the table, so the lists have other columns.
@@ -175,7 +175,7 @@ impl Writer {
         }
         // The last of a transaction's uncommitted schemas holds the rows of all.
         let schemas = writes.iter().map(|(target, _)| &target.schema).filter(|schema| uncommitted::is_marked(schema));
-        let Some(schema) = schemas.max_by_key(|schema| uncommitted::parts(schema).len()) else {
+        let Some(schema) = schemas.max_by_key(|schema| uncommitted::mark(schema).map(String::len)) else {
             return self.find_duplicates(table, staged, keys).await;
         };
         let mut table = Box::new(table.clone());
@@ -191,7 +191,7 @@ impl Writer {
         let staged = Arc::new(staged);
         // Other commits may be queued behind this one.
         let workload = Workload { is_awaited: true, ..Workload::default() };
-        let has_their_types = keys.changes == uncommitted::parts(&table.schema.0).len();
+        let has_their_types = keys.change.as_ref() == uncommitted::mark(&table.schema.0);
         let rows = match &keys.rows {
             KeyList::Listed(rows) if rows.is_empty() => return Ok(()),
             KeyList::Listed(rows) if has_their_types => Some(rows.as_slice()),

@@ -28,10 +28,10 @@ pub fn change(schema: &Schema) -> Result<Option<ColumnChange>> {
     change.map_err(|error| Error::invalid(format!("the uncommitted columns cannot be read: {error}")))
 }
 
-/// The changes of single columns in that change. A transaction's later schemas have more.
+/// That change as text. A transaction's later schemas have a longer one.
 #[must_use]
-pub fn parts(schema: &Schema) -> Vec<ColumnChange> {
-    change(schema).ok().flatten().map(|change| change.parts()).unwrap_or_default()
+pub fn mark(schema: &Schema) -> Option<&String> {
+    schema.metadata.get(MARK)
 }
 
 #[must_use]
