@@ -9,7 +9,7 @@ use ancho_core::{
     schema::item_of,
 };
 use ancho_semantics::{dialect::time, functions::json};
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::DataType;
 use datafusion::{
     common::ScalarValue,
     functions_nested::{
@@ -33,6 +33,7 @@ use super::{
     scope::Scope,
     types::SqlType,
 };
+use crate::dialect::operators::type_parameter;
 use crate::{
     ast::{array_strings, booleans, calls, shorthands, typed_operators},
     dialect::{arrays::list_of, assigned, numbers},
@@ -105,15 +106,6 @@ fn bounds_of(step: &AccessExpr) -> Option<Bounds<'_>> {
             Some((lower_bound.as_ref(), upper_bound.as_ref()))
         }
         _ => None,
-    }
-}
-
-/// Gives a parameter this type, unless it has one.
-fn type_parameter(value: &mut Expr, data_type: impl FnOnce() -> Option<DataType>) {
-    if let Expr::Placeholder(parameter) = value
-        && parameter.field.is_none()
-    {
-        parameter.field = data_type().map(|to| Arc::new(Field::new("", to, true)));
     }
 }
 

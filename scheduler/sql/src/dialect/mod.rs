@@ -19,7 +19,7 @@ mod jsonb;
 mod math;
 pub(crate) mod names;
 pub(crate) mod numbers;
-mod operators;
+pub(crate) mod operators;
 mod quoted_numbers;
 pub(crate) mod refusals;
 pub(crate) mod relations;

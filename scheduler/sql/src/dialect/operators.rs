@@ -42,8 +42,8 @@ pub(super) fn binary(mut binary: BinaryExpr, schema: &DFSchema) -> Result<Expr> 
             let fits =
                 |value: &Expr| is_json(value, schema) || matches!(value, Expr::Literal(..) | Expr::Placeholder(_));
             if (is_jsonb(left, schema) && fits(right)) || (is_jsonb(right, schema) && fits(left)) {
-                type_parameter(left, DataType::Utf8View);
-                type_parameter(right, DataType::Utf8View);
+                type_parameter(left, || Some(DataType::Utf8View));
+                type_parameter(right, || Some(DataType::Utf8View));
                 return canonical(json::concatenated(std::mem::take(left), std::mem::take(right)));
             }
             let types = [type_of(left, schema), type_of(right, schema)];
@@ -78,8 +78,8 @@ fn arithmetic(mut binary: BinaryExpr, schema: &DFSchema) -> Expr {
             (Float32, Float32 | DataType::Null) => has_reals = true,
             (Float32, _) if is_exact(other) => cast_in_place(operand, Float64),
             (_, Float32 | Float64) if is_exact(own) => cast_in_place(operand, Float64),
-            (DataType::Null, _) if other.is_decimal() => type_parameter(operand, NUMERIC),
-            (DataType::Null, _) if other.is_numeric() => type_parameter(operand, other.clone()),
+            (DataType::Null, _) if other.is_decimal() => type_parameter(operand, || Some(NUMERIC)),
+            (DataType::Null, _) if other.is_numeric() => type_parameter(operand, || Some(other.clone())),
             _ => {}
         }
     }
@@ -113,10 +113,12 @@ fn has_long_product(binary: &BinaryExpr, schema: &DFSchema) -> bool {
     }
 }
 
-/// DataFusion types a parameter only later, and not inside a call.
-fn type_parameter(operand: &mut Expr, data_type: DataType) {
-    if let Expr::Placeholder(parameter) = operand {
-        parameter.field.get_or_insert_with(|| Arc::new(Field::new("", data_type, true)));
+/// Gives a parameter this type, unless it has one. DataFusion types it only later, and not inside a call.
+pub(crate) fn type_parameter(operand: &mut Expr, data_type: impl FnOnce() -> Option<DataType>) {
+    if let Expr::Placeholder(parameter) = operand
+        && parameter.field.is_none()
+    {
+        parameter.field = data_type().map(|to| Arc::new(Field::new("", to, true)));
     }
 }
 
@@ -124,7 +126,7 @@ fn type_parameter(operand: &mut Expr, data_type: DataType) {
 pub(super) fn compare(value: &mut Expr, others: &mut [Expr], schema: &DFSchema) -> Result<()> {
     if let Some(Declared::Char(_)) = declared(value, schema) {
         for other in others {
-            type_parameter(other, DataType::Utf8View);
+            type_parameter(other, || Some(DataType::Utf8View));
             if let Some(text) = text_of(other) {
                 *other = lit(text.trim_end_matches(' '));
             } else if let Expr::Placeholder(_) | Expr::Cast(_) = other {
@@ -133,7 +135,7 @@ pub(super) fn compare(value: &mut Expr, others: &mut [Expr], schema: &DFSchema) 
         }
     } else if is_json(value, schema) {
         for operand in others.iter_mut().chain([value]) {
-            type_parameter(operand, DataType::Utf8View);
+            type_parameter(operand, || Some(DataType::Utf8View));
             *operand = json::call(json::ORDER, vec![std::mem::take(operand)])?;
         }
     } else {
