@@ -217,11 +217,13 @@ impl IndexChange {
             return if if_exists { Ok(0) } else { Err(missing()) };
         };
         // Release 0.2.0 knows no index of a constraint, and programs may rely on `IF EXISTS` to skip it.
-        if matches!(self, Self::Drop)
-            && (if_exists || !engine.dialect().is_postgresql())
-            && !table.constraints()?.index_forms()?.contains_key(&index.table)
-        {
-            return if if_exists { Ok(0) } else { Err(missing()) };
+        if matches!(self, Self::Drop) && !table.constraints()?.index_forms()?.contains_key(&index.table) {
+            let text = format!("index {} belongs to a constraint of table {}; drop that", index.table, table.name);
+            return match (if_exists, engine.dialect().is_postgresql()) {
+                (true, _) => Ok(0),
+                (false, true) => Err(Error::invalid(text).refined(Refinement::HasDependents)),
+                (false, false) => Err(missing()),
+            };
         }
         if let Self::Rename(to) = self
             && !table.primary_key.is_empty()
@@ -246,10 +248,7 @@ impl IndexChange {
                 drop_index(table, change, name);
                 change.constraints.rename_part(name, None)
             }
-            (Self::Drop, None) => {
-                let text = format!("index {name} belongs to a constraint of table {}; drop that", table.name);
-                Err(Error::invalid(text).refined(Refinement::HasDependents))
-            }
+            (Self::Drop, None) => Err(Error::conflict(format!("index {name} was replaced meanwhile"))),
             (Self::Rename(to), _) => rename(state, table, change, name, to),
             (Self::Options(options), Some(mut form)) => {
                 options.apply(&mut form.options);
