@@ -133,6 +133,9 @@ async fn describe(slot: &Slot, partition: &Partition) -> Result<Replica> {
         let Effect { added, removed } = Effect::of(&staged.summary);
         (manifest.rows + added).saturating_sub(removed)
     };
+    // Until the change of a transaction's columns follows its rows, they have no names that a restore could adopt.
+    let columns = partition.schema();
+    let is_settled = partition.committed_schema().await.map_err(failed)? == columns;
     Ok(Replica {
         partition: slot.id,
         table: None,
@@ -143,7 +146,7 @@ async fn describe(slot: &Slot, partition: &Partition) -> Result<Replica> {
         write: manifest.write.as_ref().map(|write| WriteId(write.id)),
         rows: manifest.rows,
         bytes: manifest.bytes,
-        schema: to_hex(&to_ipc(&partition.schema())),
+        schema: if is_settled { to_hex(&to_ipc(&columns)) } else { String::new() },
         staged: partition.staged().iter().map(|staged| (WriteId(staged.write_id), rows_after(staged))).collect(),
     })
 }

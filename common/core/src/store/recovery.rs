@@ -170,7 +170,7 @@ pub struct Replica {
     pub rows: u64,
     /// Bytes at that version.
     pub bytes: u64,
-    /// Its columns, as an Arrow IPC message in hexadecimal digits.
+    /// Its columns, as an Arrow IPC message in hexadecimal digits; empty if they are uncommitted.
     pub schema: String,
     /// Prepared writes that are not published, each with the rows that the partition would have after it.
     pub staged: Vec<(WriteId, u64)>,

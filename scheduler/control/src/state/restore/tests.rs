@@ -265,6 +265,10 @@ fn added_columns_are_adopted_and_renamed_ones_are_not() {
         let found = (rows(&old, "t"), old.0.tables[&table].schema.0.fields().len(), report.losses.len());
         assert_eq!(found, if adopted { (5, 3, 0) } else { (0, 2, 1) });
     }
+    let (mut old, mut between_versions) = (before, disk(&live, "a"));
+    between_versions.replicas[0].schema.clear();
+    let report = restore(&mut old, None, vec![between_versions]);
+    assert_eq!((rows(&old, "t"), old.0.tables[&table].schema.0.fields().len(), report.losses.len()), (0, 2, 1));
 }
 
 #[test]
