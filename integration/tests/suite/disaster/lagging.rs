@@ -10,7 +10,7 @@ use ancho_integration::{
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::{PATIENCE, check_rows, cluster_of, create, insert, restore};
+use super::{PATIENCE, check_rows, cluster_of, create, insert, restore, restore_fixture};
 
 pub(crate) async fn set_store(client: &Client, dir: &Path) -> Result<()> {
     client.apply(&format!("runtime:\n  state:\n    location: file://{}\ndatasets: []\n", dir.display())).await?;
@@ -110,12 +110,9 @@ fn writes_go_on_without_the_store_and_a_restore_gives_the_last_commit_that_it_ha
 fn a_store_of_cluster_version_3_is_restored() {
     run(async {
         let _turn = turns::shared().await?;
-        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/async_journals/snapshots");
-        let store = tempfile::tempdir()?;
-        ensure!(Command::new("cp").arg("-R").arg(fixture).arg(store.path()).status()?.success());
         let cluster = cluster_of(1, 1).start().await?;
-        let (complete, report) = restore(&cluster, &format!("--from file://{}", store.path().display())).await?;
-        ensure!(complete && report.contains("table behind is restored with the 10 rows"), "{report}");
+        let (_store, report) = restore_fixture(&cluster, "async_journals").await?;
+        ensure!(report.contains("table behind is restored with the 10 rows"), "{report}");
         check_rows(&cluster.client(0)?, "behind", 10).await?;
         check_rows(&cluster.client(0)?, "idle", 20).await?;
         cluster.stop().await

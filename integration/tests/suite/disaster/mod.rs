@@ -61,6 +61,16 @@ pub(crate) async fn restore(cluster: &Processes, flags: &str) -> anyhow::Result<
     Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
 }
 
+/// Restores a copy of the store in `fixtures/<name>/`, which must be complete. Returns the copy and the report.
+pub(crate) async fn restore_fixture(cluster: &Processes, name: &str) -> anyhow::Result<(tempfile::TempDir, String)> {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(name).join("snapshots");
+    let store = tempfile::tempdir()?;
+    ensure!(Command::new("cp").arg("-R").arg(fixture).arg(store.path()).status()?.success());
+    let (complete, report) = restore(cluster, &format!("--from file://{}", store.path().display())).await?;
+    ensure!(complete, "{report}");
+    Ok((store, report))
+}
+
 fn backup_of(cluster: &Processes, scheduler: usize) -> PathBuf {
     cluster.scheduler_dir(scheduler).with_extension("backup")
 }

@@ -1,5 +1,5 @@
 //! Rows in uncommitted columns: between their version and that of the columns, and as an earlier build has stored them.
-use std::{path::Path, process::Command, sync::Arc};
+use std::sync::Arc;
 
 use ancho_integration::{client::first_column, cluster::processes::ProcessBuilder, run, turns};
 use anyhow::{Result, ensure};
@@ -14,7 +14,7 @@ use cayenne::{
 use datafusion::{common::ScalarValue, physical_plan::collect};
 use uuid::Uuid;
 
-use crate::disaster::restore;
+use crate::disaster::restore_fixture;
 
 const LARGE: i64 = 5_000_000_000;
 
@@ -80,12 +80,8 @@ fn a_restart_a_copy_or_compaction_before_the_change_loses_no_value() {
 fn a_stored_journal_is_restored() {
     run(async {
         let _turn = turns::shared().await?;
-        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/uncommitted_columns/snapshots");
-        let store = tempfile::tempdir()?;
-        ensure!(Command::new("cp").arg("-R").arg(&fixture).arg(store.path()).status()?.success());
         let cluster = ProcessBuilder::default().executors(1).start().await?;
-        let (complete, report) = restore(&cluster, &format!("--from file://{}", store.path().display())).await?;
-        ensure!(complete, "{report}");
+        let _store = restore_fixture(&cluster, "uncommitted_columns").await?;
         let client = cluster.client(0)?;
         for table in ["lagging", "waiting"] {
             let rows = client.query(&format!("SELECT concat_ws(' ', k, v, c) FROM {table} ORDER BY k")).await?;
