@@ -14,8 +14,18 @@ use parking_lot::Mutex;
 use super::{Group, create_table};
 use crate::{
     raft::RaftNode,
-    state::{ClusterState, Outcome, Request, TableName},
+    state::{ClusterState, Command, Outcome, Request, TableName},
 };
+
+/// With a kilobyte of random data, so that a snapshot of a few hundred has several chunks.
+fn incompressible_table(name: &str) -> Request {
+    let mut request = create_table(name);
+    if let Command::CreateTable(table) = &mut request.command {
+        let noise: Vec<String> = (0..64).map(|_| uuid::Uuid::new_v4().simple().to_string()).collect();
+        table.params.insert("comment".to_owned(), noise.concat());
+    }
+    request
+}
 
 fn has_table(state: &ClusterState, name: &str) -> bool {
     state.table(&TableName::public(name)).is_some()
@@ -208,9 +218,8 @@ fn a_node_that_was_away_catches_up_from_a_snapshot() {
     let away = group.followers()[0];
     group.kill(away);
     let via = group.leader();
-    // Their JSON is longer than one chunk of a snapshot.
     for number in 0..500 / 4 {
-        let calls: Vec<_> = (0..4).map(|i| create_table(&format!("t{number}_{i}"))).collect();
+        let calls: Vec<_> = (0..4).map(|i| incompressible_table(&format!("t{number}_{i}"))).collect();
         group
             .on(via, |n| async move {
                 futures::future::try_join_all(calls.into_iter().map(|request| create(n.clone(), request))).await
@@ -237,7 +246,8 @@ fn a_node_that_was_away_catches_up_from_a_snapshot() {
         let after = number("SELECT coalesce(sum(length(entry)), 0) FROM log, snapshot WHERE idx > last_index");
         let stored = number("SELECT sum(length(text)) FROM snapshot_chunks");
         let json = serde_json::to_vec(&*state).expect("JSON").len() as i64;
-        assert!(after < json && stored * 5 < json, "node {id}: log {after}, snapshot {stored}, state {json} bytes");
+        assert!(after < json && stored * 2 < json, "node {id}: log {after}, snapshot {stored}, state {json} bytes");
+        assert!(number("SELECT count(*) FROM snapshot_chunks") > 1, "node {id}: {stored} bytes are one chunk");
         drop(file);
         group.start(id).expect("restart");
     }
