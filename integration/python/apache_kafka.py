@@ -1,0 +1,1 @@
+../../benchmarks/python/apache_kafka.py
