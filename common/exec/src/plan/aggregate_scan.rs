@@ -34,6 +34,16 @@ pub struct Candidate {
     pub is_filtered: bool,
 }
 
+/// A declared view whose filter is part of a scan's, the rest of which reads only its grouping columns.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct RollUp {
+    /// The view.
+    pub candidate: Candidate,
+    /// The conjuncts of its own filter, over the table's schema.
+    pub filter: Vec<Arc<dyn PhysicalExpr>>,
+}
+
 /// The aggregate that a scan returns.
 #[derive(Debug, Clone)]
 pub struct AggregateScan {

@@ -51,7 +51,7 @@ use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 
 use super::{
-    aggregate_scan::{AggregateScan, Candidate},
+    aggregate_scan::{AggregateScan, Candidate, RollUp},
     host::{HostExtension, LocalAggregate, LocalScan, ScanHost, ScanPartition, TopRows},
     join_filters::{IndexLookup, ScanFilter},
     local_plan::LocalPlan,
@@ -146,6 +146,7 @@ pub struct CayenneScanExec {
     top: Arc<OnceLock<TopRows>>,
     /// The maintained aggregates that could stand in for its rows. They do not travel.
     candidates: Arc<[Candidate]>,
+    roll_ups: Arc<[RollUp]>,
     /// If set, the source's schema is that of the aggregate's states.
     aggregate: Option<Arc<AggregateScan>>,
 }
@@ -231,6 +232,7 @@ impl CayenneScanExec {
             index_lookups: Arc::default(),
             top: Arc::default(),
             candidates: Arc::default(),
+            roll_ups: Arc::default(),
             aggregate: None,
         })
     }
@@ -276,6 +278,20 @@ impl CayenneScanExec {
     #[must_use]
     pub fn candidates(&self) -> &[Candidate] {
         if self.limit.is_some() { &[] } else { &self.candidates }
+    }
+
+    /// The same scan, with the maintained aggregates from whose groups the query's may be derived.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_roll_ups(self, roll_ups: Vec<RollUp>) -> Self {
+        Self { roll_ups: roll_ups.into(), ..self }
+    }
+
+    /// The maintained aggregates from whose groups the query's may be derived.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn roll_ups(&self) -> &[RollUp] {
+        if self.limit.is_some() { &[] } else { &self.roll_ups }
     }
 
     /// A planned scan of the same partitions that returns the states of an aggregate, in the columns of `schema`.

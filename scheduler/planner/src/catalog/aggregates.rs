@@ -1,4 +1,4 @@
-//! The maintained aggregates that a table declares, and which of them have the filter of a scan.
+//! The maintained aggregates that a table declares, and which of them could answer a scan with some filter.
 //!
 //! A view's filter is planned like a query's `WHERE`, so that both are simplified alike. The match only decides whether a
 //! view is used: the scan's own predicates say which rows count.
@@ -11,7 +11,7 @@ use ancho_common::{
     dialect::SqlDialect,
     error::{Error, Result},
     ids::TableId,
-    plan::aggregate_scan::Candidate,
+    plan::aggregate_scan::{Candidate, RollUp},
     table_options::aggregates::{MAINTAINED_AGGREGATES, parse_views},
     tree::Tree,
     workarounds::floats::canonicalize_keys,
@@ -20,7 +20,7 @@ use ancho_control::state::Table;
 use ancho_sql::passes;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::{
-    common::tree_node::TreeNodeRecursion,
+    common::{DFSchema, tree_node::TreeNodeRecursion},
     execution::SessionState,
     logical_expr::{
         Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, TableProviderFilterPushDown, TableSource, Volatility,
@@ -61,9 +61,9 @@ impl Planned {
     }
 }
 
-/// The table's views whose filter has exactly these conjuncts.
-pub(super) fn candidates(session: &SessionState, table: &Table, filters: &[Expr]) -> Vec<Candidate> {
-    let Some(declared) = table.params.get(MAINTAINED_AGGREGATES) else { return Vec::new() };
+/// The table's views whose filter has exactly these conjuncts, and those that lack only conjuncts on their keys.
+pub(super) fn candidates(session: &SessionState, table: &Table, filters: &[Expr]) -> (Vec<Candidate>, Vec<RollUp>) {
+    let Some(declared) = table.params.get(MAINTAINED_AGGREGATES) else { return (Vec::new(), Vec::new()) };
     let (config, schema) = (session.config(), &table.schema.0);
     let key = (table.id, config.get_extension::<Scope>().and_then(|scope| scope.time_zone.clone()));
     let cache = config.get_extension::<PlannedAggregates>().unwrap_or_default();
@@ -81,8 +81,31 @@ pub(super) fn candidates(session: &SessionState, table: &Table, filters: &[Expr]
         planned
     });
     let wanted: Vec<&Expr> = filters.iter().flat_map(split_conjunction).collect();
-    let is_same = |own: &[Expr]| wanted.iter().all(|e| own.contains(e)) && own.iter().all(|e| wanted.contains(&e));
-    planned.views.iter().filter(|(_, own)| is_same(own)).map(|(candidate, _)| candidate.clone()).collect()
+    let (mut same, mut roll_ups) = (Vec::new(), Vec::new());
+    for (candidate, own) in planned.views.iter().filter(|(_, own)| own.iter().all(|e| wanted.contains(&e))) {
+        let is_key = |name: &String| candidate.view.group_by.iter().any(|key| schema.field(*key).name() == name);
+        let others: Vec<&Expr> = wanted.iter().copied().filter(|e| !own.contains(e)).collect();
+        if others.is_empty() {
+            same.push(candidate.clone());
+        }
+        // With a group for each row, a scan is cheaper.
+        let is_unique = !table.primary_key.is_empty() && table.primary_key.iter().all(is_key);
+        if !is_unique && others.iter().flat_map(|e| e.column_refs()).all(|column| is_key(&column.name)) {
+            roll_ups.extend(roll_up(session, candidate, own, schema));
+        }
+    }
+    (same, roll_ups)
+}
+
+fn roll_up(session: &SessionState, candidate: &Candidate, own: &[Expr], schema: &SchemaRef) -> Option<RollUp> {
+    let mut filter = Vec::new();
+    if !own.is_empty() {
+        let columns = DFSchema::try_from(Arc::clone(schema)).ok()?;
+        for conjunct in own {
+            filter.push(session.create_physical_expr(conjunct.clone(), &columns).ok()?);
+        }
+    }
+    Some(RollUp { candidate: candidate.clone(), filter })
 }
 
 /// In a session whose statement has disabled some rules.

@@ -340,8 +340,9 @@ impl AnchoTable {
             let scan = CayenneScanExec::try_new(Arc::new(source), projection.cloned(), limit, topology.streams)?;
             let is_plain = self.schema == self.table.schema.0 && !uncommitted::is_marked(&self.schema);
             let session = state.as_any().downcast_ref::<SessionState>().filter(|_| is_plain);
-            let candidates = session.map(|session| aggregates::candidates(session, &self.table, filters));
-            scans.push(Arc::new(scan.with_candidates(candidates.unwrap_or_default())));
+            let views = session.map(|session| aggregates::candidates(session, &self.table, filters));
+            let (candidates, roll_ups) = views.unwrap_or_default();
+            scans.push(Arc::new(scan.with_candidates(candidates).with_roll_ups(roll_ups)));
         }
         // The union of one scan is that scan.
         let scan = UnionExec::try_new(scans)?;

@@ -56,7 +56,11 @@ impl MaintainedScan {
         let session = builder.with_physical_optimizer_rules(vec![Arc::new(UseMaintainedAggregates)]).build();
         let plan = DefaultPhysicalPlanner::default().create_physical_plan(node, &session).await.ok()?;
         let merge = plan.downcast_ref::<AggregateExec>()?;
-        let scan = merge.input().downcast_ref::<CayenneScanExec>().filter(|scan| scan.source().table_id == table.id)?;
+        // A roll-up merges on the owners first, which saves nothing here.
+        let reduced =
+            merge.input().downcast_ref::<AggregateExec>().filter(|a| *a.mode() == AggregateMode::PartialReduce);
+        let states = reduced.map_or(merge.input(), AggregateExec::input);
+        let scan = states.downcast_ref::<CayenneScanExec>().filter(|scan| scan.source().table_id == table.id)?;
         let aggregate = scan.aggregate().filter(|aggregate| aggregate.predicates.is_empty())?;
         Some(Self {
             table: table.id,

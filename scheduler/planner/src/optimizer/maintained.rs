@@ -7,14 +7,13 @@ use std::sync::Arc;
 use ancho_common::{
     measure::Measure,
     plan::{
-        aggregate_scan::{AggregateScan, Candidate},
+        aggregate_scan::{AggregateScan, Candidate, RollUp},
         scan::CayenneScanExec,
     },
     table_options::aggregates::Function,
     tree::Tree,
-    workarounds::floats::is_key_function,
 };
-use arrow::datatypes::{DataType, FieldRef, Schema};
+use arrow::datatypes::{DataType, Schema};
 use datafusion::{
     common::{
         ScalarValue,
@@ -23,7 +22,7 @@ use datafusion::{
     config::ConfigOptions,
     error::Result,
     physical_expr::{
-        PhysicalExpr, ScalarFunctionExpr,
+        PhysicalExpr,
         aggregate::AggregateFunctionExpr,
         expressions::{CastExpr, Column, Literal},
         split_conjunction,
@@ -34,14 +33,19 @@ use datafusion::{
         ExecutionPlan,
         aggregates::{AggregateExec, AggregateMode},
         filter::FilterExec,
-        projection::{ProjectionExec, ProjectionExpr},
+        projection::ProjectionExec,
     },
 };
 
-use super::bucket_lineage::column_index;
+use super::{
+    bucket_lineage::column_index,
+    roll_ups::{Answer, MAX_CONDITIONS, MAX_SETS, cannot_fail, depends_on_keys, has_all_keys},
+};
 
 /// Most filters and projections between the aggregate and the scan.
 const MAX_DEPTH: usize = 8;
+/// With this many keys, a grouping ID has room for any number of repeated sets.
+const MAX_KEYS: usize = 32;
 
 type Plan = Arc<dyn ExecutionPlan>;
 type Expr = Arc<dyn PhysicalExpr>;
@@ -61,10 +65,8 @@ impl PhysicalOptimizerRule for UseMaintainedAggregates {
 
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
         plan.transform_up(|node| {
-            let replacement = match node.downcast_ref::<AggregateExec>().and_then(Matched::of) {
-                Some(matched) => Some(matched.into_plan(&node.schema())?),
-                None => None,
-            };
+            let query = node.downcast_ref::<AggregateExec>().and_then(Query::of);
+            let replacement = query.and_then(|query| query.answer().map(Answer::into_plan)).transpose()?;
             Ok(replacement.map_or_else(|| Transformed::no(node), Transformed::yes))
         })
         .data()
@@ -80,7 +82,8 @@ struct Input<'a> {
 
 impl<'a> Input<'a> {
     fn of(node: &'a Plan, depth: usize) -> Option<Self> {
-        if let Some(scan) = node.downcast_ref::<CayenneScanExec>().filter(|scan| !scan.candidates().is_empty()) {
+        let has_views = |scan: &&CayenneScanExec| !scan.candidates().is_empty() || !scan.roll_ups().is_empty();
+        if let Some(scan) = node.downcast_ref::<CayenneScanExec>().filter(has_views) {
             let schema = &scan.source().schema;
             let column = |index: &usize| Arc::new(Column::new(schema.field(*index).name(), *index)) as Expr;
             let columns = scan.projection().iter().map(column).collect();
@@ -130,14 +133,6 @@ impl<'a> Input<'a> {
     }
 }
 
-/// The column of a grouping key, which for floats is made canonical.
-fn key_column(key: &Expr) -> Option<usize> {
-    match key.downcast_ref::<ScalarFunctionExpr>().map(|call| (call.name(), call.args())) {
-        Some((name, [argument])) if is_key_function(name) => column_index(argument),
-        _ => column_index(key),
-    }
-}
-
 fn keeps_values(from: &DataType, to: &DataType) -> bool {
     use DataType::{Decimal32, Decimal64, Decimal128, Float32, Float64, Int64, UInt64};
     let is_narrow_integer = from.is_integer() && !matches!(from, Int64 | UInt64);
@@ -152,68 +147,83 @@ fn keeps_values(from: &DataType, to: &DataType) -> bool {
     }
 }
 
-/// A partial aggregate and the view that answers it.
-struct Matched {
-    scan: CayenneScanExec,
+/// What a partial aggregate computes, over the columns of a table.
+struct Query<'a> {
+    partial: &'a AggregateExec,
+    input: Input<'a>,
     keys: Vec<Expr>,
-    aggregate: AggregateScan,
+    calls: Vec<(Function, Option<usize>)>,
 }
 
-impl Matched {
-    fn of(partial: &AggregateExec) -> Option<Self> {
+impl<'a> Query<'a> {
+    fn of(partial: &'a AggregateExec) -> Option<Self> {
+        let group_by = partial.group_expr();
+        let is_plain = group_by.is_single() && !group_by.expr().is_empty();
         if *partial.mode() != AggregateMode::Partial
-            || !partial.group_expr().is_single()
-            || partial.aggr_expr().is_empty()
+            || group_by.groups().len() > MAX_SETS
+            || group_by.expr().len() > MAX_KEYS
+            || (partial.aggr_expr().is_empty() && !is_plain)
             || !partial.filter_expr().iter().flatten().all(is_true)
         {
             return None;
         }
         let input = Input::of(partial.input(), MAX_DEPTH)?;
-        let keys: Vec<Expr> =
-            partial.group_expr().expr().iter().map(|(key, _)| input.resolve(key)).collect::<Option<_>>()?;
-        let group_by: Vec<usize> = keys.iter().map(key_column).collect::<Option<_>>()?;
-        let calls: Vec<_> = partial.aggr_expr().iter().map(|call| input.call(call)).collect::<Option<_>>()?;
-        let schema = &input.scan.source().schema;
-        input.scan.candidates().iter().find_map(|candidate| {
-            if candidate.view.group_by != group_by || candidate.is_filtered == input.predicates.is_empty() {
-                return None;
-            }
-            let mut outputs: Vec<usize> = (0..keys.len()).collect();
-            for call in &calls {
-                outputs.extend(positions(candidate, *call, schema)?.into_iter().map(|position| keys.len() + position));
-            }
-            let aggregate = AggregateScan {
-                label: candidate.label.clone(),
-                schema: Arc::clone(schema),
-                group_by: group_by.clone(),
-                measures: candidate.view.measures.clone(),
-                predicates: input.predicates.clone(),
-                outputs,
-            };
-            let fits = aggregate.outputs.len() == partial.schema().fields().len();
-            fits.then(|| Self { scan: input.scan.clone(), keys: keys.clone(), aggregate })
-        })
+        let keys = group_by.expr().iter().map(|(key, _)| input.resolve(key)).collect::<Option<_>>()?;
+        let calls = partial.aggr_expr().iter().map(|call| input.call(call)).collect::<Option<_>>()?;
+        Some(Self { partial, input, keys, calls })
     }
 
-    /// A plan with the columns of the partial aggregate.
-    fn into_plan(self, states: &Schema) -> Result<Plan> {
-        let mut fields: Vec<FieldRef> = states.fields().to_vec();
-        let mut columns = Vec::new();
-        for (index, field) in fields.iter_mut().enumerate() {
-            let mut expr: Expr = Arc::new(Column::new(field.name(), index));
-            if let Some(key) = self.keys.get(index).filter(|key| !key.is::<Column>()) {
-                let stored = self.aggregate.schema.field(self.aggregate.group_by[index]);
-                *field = Arc::new(stored.clone().with_name(field.name()));
-                expr = Arc::clone(key).with_new_children(vec![expr])?;
-            }
-            columns.push(ProjectionExpr { expr, alias: field.name().clone() });
+    /// From the view with the fewest keys, and of those from a filtered one.
+    fn answer(&self) -> Option<Answer<'_>> {
+        let Input { scan, predicates, .. } = &self.input;
+        let is_same = |candidate: &&Candidate| {
+            self.partial.group_expr().is_single()
+                && has_all_keys(&self.keys, &candidate.view.group_by)
+                && candidate.is_filtered != predicates.is_empty()
+        };
+        let same = scan.candidates().iter().filter(is_same);
+        let same = same.filter_map(|candidate| self.answer_from(candidate, predicates.clone(), Vec::new()));
+        // Rows are counted without reading them.
+        let coarser = scan.roll_ups().iter().filter(|_| !scan.projection().is_empty());
+        let all = same.chain(coarser.filter_map(|roll_up| self.rolled_up(roll_up)));
+        all.min_by_key(|answer| (answer.view.group_by.len(), answer.view.predicates.is_empty()))
+    }
+
+    fn rolled_up(&self, RollUp { candidate, filter }: &RollUp) -> Option<Answer<'_>> {
+        let schema = &self.input.scan.source().schema;
+        let is_on_keys = |condition: &Expr| {
+            !filter.contains(condition) && depends_on_keys(condition, &candidate.view.group_by, schema)
+        };
+        let (conditions, own): (Vec<Expr>, Vec<Expr>) = self.input.predicates.iter().cloned().partition(is_on_keys);
+        // The view's filter also runs on the rows that the conditions remove, where it must not fail.
+        let is_safe = conditions.is_empty() || own.iter().all(|predicate| cannot_fail(predicate, schema));
+        // With any other predicate, executors would keep one more view for each of its values.
+        if own.len() > filter.len() || conditions.len() > MAX_CONDITIONS || !is_safe {
+            return None;
         }
-        let schema = Arc::new(Schema::new_with_metadata(fields, states.metadata().clone()));
-        let scan: Plan = Arc::new(self.scan.aggregated(self.aggregate, schema)?);
-        if self.keys.iter().all(|key| key.is::<Column>()) {
-            return Ok(scan);
+        self.answer_from(candidate, own, conditions)
+    }
+
+    fn answer_from(&self, candidate: &Candidate, predicates: Vec<Expr>, conditions: Vec<Expr>) -> Option<Answer<'_>> {
+        let (partial, scan) = (self.partial, self.input.scan);
+        let (schema, view) = (&scan.source().schema, &candidate.view);
+        let mut outputs = Vec::new();
+        for call in &self.calls {
+            outputs.extend(positions(candidate, *call, schema)?);
         }
-        Ok(Arc::new(ProjectionExec::try_new(columns, scan)?))
+        let fits = partial.group_expr().num_group_exprs() + outputs.len() == partial.schema().fields().len();
+        if !fits || !self.keys.iter().all(|key| depends_on_keys(key, &view.group_by, schema)) {
+            return None;
+        }
+        let view = AggregateScan {
+            label: candidate.label.clone(),
+            schema: Arc::clone(schema),
+            group_by: view.group_by.clone(),
+            measures: view.measures.clone(),
+            predicates,
+            outputs,
+        };
+        Some(Answer { partial, scan, keys: &self.keys, conditions, view })
     }
 }
 
@@ -221,17 +231,24 @@ fn is_true(filter: &Expr) -> bool {
     filter.downcast_ref::<Literal>().is_some_and(|literal| *literal.value() == ScalarValue::Boolean(Some(true)))
 }
 
-/// Where a call's state is among the view's measures, if the view declares the call.
+/// Where a call's state is among the view's keys and measures, if the view has it.
 fn positions(candidate: &Candidate, call: (Function, Option<usize>), schema: &Schema) -> Option<Vec<usize>> {
     let counts_rows = |(function, column): (Function, Option<usize>)| {
         function == Function::Count && column.is_none_or(|column| !schema.field(column).is_nullable())
     };
     let view = &candidate.view;
+    // A key is its group's minimum and maximum.
+    if let (Function::Min | Function::Max, Some(column)) = call
+        && let Some(position) = view.group_by.iter().position(|key| *key == column)
+        && !schema.field(column).data_type().is_floating()
+    {
+        return Some(vec![position]);
+    }
     // In PostgreSQL's dialect, an average is a sum divided by a count.
     let is_averaged =
         matches!(call.0, Function::Sum | Function::Count) && view.calls.contains(&(Function::Avg, call.1));
     let declared = view.calls.iter().find(|own| **own == call || (counts_rows(**own) && counts_rows(call)));
     let (function, column) = declared.copied().or(is_averaged.then_some(call))?;
-    let position = |wanted: Measure| view.measures.iter().position(|measure| *measure == wanted);
+    let position = |wanted: Measure| Some(view.group_by.len() + view.measures.iter().position(|own| *own == wanted)?);
     function.measures(column).into_iter().map(position).collect()
 }

@@ -22,6 +22,7 @@ pub mod projections;
 pub mod pushdown;
 pub(crate) mod recursion;
 pub(crate) mod reduce;
+mod roll_ups;
 pub mod rules;
 pub(crate) mod shared;
 mod sort_order;
