@@ -138,6 +138,9 @@ impl DatasetSpec {
     pub fn since(&self) -> ClusterVersion {
         let of_remote = self.source.remote().map(|remote| remote.since(&self.acceleration.refresh_mode));
         let of_source = self.source.since().max(of_remote.unwrap_or(ClusterVersion::V1));
+        if self.refresh_method() != super::query::RefreshMethod::Auto {
+            return of_source.max(ClusterVersion::V4);
+        }
         if self.acceleration.params.contains_key(crate::table::table_options::REORDER) {
             return of_source.max(ClusterVersion::V4);
         }

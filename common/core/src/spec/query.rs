@@ -24,8 +24,10 @@ use crate::{
 
 /// What a materialized view shows as its source.
 pub const MATERIALIZED_VIEW: &str = "materialized view";
+const VIEW: &str = "view";
 const QUERY: &str = "query";
 const ON_CHANGE: &str = "refresh_on_change";
+const METHOD: &str = "refresh_method";
 /// The definition goes into the log with each refresh.
 const MAX_SQL_BYTES: usize = 64 << 10;
 
@@ -62,8 +64,34 @@ pub struct QueryOwner {
     pub role: Option<Role>,
 }
 
+/// How a view is refreshed.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RefreshMethod {
+    /// Incrementally where that is possible.
+    Auto,
+    /// The same, and a query for which it never is, is an error.
+    Incremental,
+    Full,
+}
+
 #[doc(hidden)]
 impl DatasetSpec {
+    #[must_use]
+    pub fn refresh_method(&self) -> RefreshMethod {
+        match stored::get(&self.acceleration.params, METHOD) {
+            Some("incremental") => RefreshMethod::Incremental,
+            Some(_) => RefreshMethod::Full,
+            None => RefreshMethod::Auto,
+        }
+    }
+
+    /// Whether it is a materialized view or an entry of `views`.
+    #[must_use]
+    pub fn is_view(&self) -> bool {
+        self.source.remote().is_some_and(|remote| [MATERIALIZED_VIEW, VIEW].contains(&remote.from.as_str()))
+    }
+
     /// Whether its source is a query of this cluster.
     #[must_use]
     pub fn is_query(&self) -> bool {
@@ -139,6 +167,7 @@ impl DatasetSpec {
 pub(super) fn read_keys(keys: &mut Keys<'_, '_>) {
     let follows = keys.fields.boolean(ON_CHANGE, keys.problems);
     keys.store(ON_CHANGE, follows.map(|(_, follows)| follows.to_string()));
+    keys.word(METHOD, &["auto", "incremental", "full"], None);
     if stored::get(keys.params, ON_ZERO_RESULTS).is_some() {
         let problem = "the source is in this cluster: remove it, and query the parent for other rows";
         keys.problems.add(&keys.fields.path(ON_ZERO_RESULTS), problem);
@@ -183,7 +212,7 @@ fn read_view(path: &KeyPath, value: &Value, runtime: &Runtime, problems: &mut Pr
         problems.add(&path, "not supported: write the query in `sql`");
     }
     fields.finish(&[], problems);
-    let mut spec = read_as_dataset(path, keys, "view", runtime, problems)?;
+    let mut spec = read_as_dataset(path, keys, VIEW, runtime, problems)?;
     let query = StoredQuery { sql: sql?, ..StoredQuery::default() };
     spec.set_query(&query).map_err(|error| problems.add(&path.key("sql"), error.message)).ok()?;
     Some(spec)

@@ -22,7 +22,9 @@ use crate::{
 };
 
 #[doc(hidden)]
-pub use added::{is_working_name, numbered_working_name, visible, without_initial_value, working_name};
+pub use added::{
+    VIEW_HASH, VIEW_STATE, is_working_name, numbered_working_name, visible, without_initial_value, working_name,
+};
 
 /// One change of one column.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

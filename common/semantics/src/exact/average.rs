@@ -176,7 +176,7 @@ impl AggregateUDFImpl for ExactAverage {
 }
 
 /// Averages of type `result` from a partial state of counts and totals.
-fn averages(state: &[ArrayRef], result: &DataType) -> Result<ArrayRef> {
+pub(crate) fn averages(state: &[ArrayRef], result: &DataType) -> Result<ArrayRef> {
     let [counts, totals] = state else { return internal_err!("the state of avg has {} columns", state.len()) };
     let averages = quotients(totals, counts.as_primitive(), result);
     let checked = averages.and_then(|averages| check_precision(&averages).map(|()| averages));

@@ -70,6 +70,8 @@ pub mod uuids;
 #[doc(hidden)]
 pub mod vectorized;
 pub(crate) mod version;
+#[doc(hidden)]
+pub mod view_state;
 pub mod weight;
 mod width_bucket;
 
@@ -124,6 +126,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         [lists::functions(), make_time::functions(), quoting::functions(), regexp_matches::functions()].concat(),
     );
     all.extend([to_number::function(), series::function(), width_bucket::function()]);
+    all.extend([view_state::row_hash(), view_state::average()]);
     all.extend(angles::functions());
     all.extend(enums::functions());
     all.extend([bitwise::functions(), bytes::functions(), conversions::functions(), epochs::functions()].concat());

@@ -27,6 +27,10 @@ const INITIAL_VALUE: &str = "ancho.initial_value";
 const MAX_ENCODED_BYTES: usize = 4 << 10;
 /// Between a column's name and the 32 hexadecimal digits that end its working name.
 const INCOMPLETE: &str = "__incomplete_";
+/// Ends the names of the hidden columns in which an incremental materialized view keeps its state.
+pub const VIEW_STATE: &str = "__ancho_view_state";
+/// The last of them: a hash by which a refresh finds a row or a group.
+pub const VIEW_HASH: &str = "hash__ancho_view_state";
 /// From the year 1 to the last days of 9999, in seconds.
 const ORDINARY_SECONDS: std::ops::Range<i64> = -62_135_596_800..253_402_207_200;
 
@@ -121,11 +125,11 @@ pub fn is_working_name(name: &str) -> bool {
     digits.is_some_and(|digits| digits.len() == 32 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
 }
 
-/// The columns that clients see. Working columns are the last, so the others keep their positions.
+/// The columns that clients see. Working columns and the state of a view are the last, so the others keep their positions.
 #[must_use]
 pub fn visible(schema: &SchemaRef) -> SchemaRef {
     let fields = schema.fields();
-    match fields.iter().rposition(|field| !is_working_name(field.name())) {
+    match fields.iter().rposition(|field| !is_working_name(field.name()) && !field.name().ends_with(VIEW_STATE)) {
         Some(last) if last + 1 < fields.len() => {
             Arc::new(Schema::new_with_metadata(fields[..=last].to_vec(), schema.metadata().clone()))
         }
