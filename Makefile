@@ -24,6 +24,7 @@
 #   make bench-aged       tables that are written to, against DuckDB                (EXECUTORS=2 AGED_ARGS="--only updates")
 #   make bench-store      lost disks, moves and commits with a slow object store    (SCALE=1 STORE_ARGS="--only commits")
 #   make bench-schema     changes of columns, and queries under a row policy        (EXECUTORS=2 SCHEMA_ARGS="--rows 1000000")
+#   make bench-pipeline   JSON paths, Kafka topics and incremental views            (EXECUTORS=2 PIPELINE_ARGS="--only lag")
 #   make bench-storage    writes and size against DuckDB, and each storage feature  (SCALE=1 EXECUTORS=2 STORAGE_ARGS="--only peers")
 #   make docs     rewrite the generated parts of the manual
 #   make manual   build the manual as a site with search, and check its links       (MANUAL_DIR=/tmp/manual)
@@ -75,7 +76,7 @@ STORAGE_ARGS ?=
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-secure bench-refresh bench-short bench-dashboard bench-aged bench-store bench-schema bench-storage check fmt lint lint-rust lint-python setup setup-tests
+.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-secure bench-refresh bench-short bench-dashboard bench-aged bench-store bench-schema bench-pipeline bench-storage check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
@@ -222,6 +223,15 @@ bench-store: release
 
 bench-schema: release
 	@"$(CARGO_TARGET_DIR)/release/ancho" bench schema --executors $(EXECUTORS) $(SCHEMA_ARGS)
+
+# An optimized build of the last release. It too comes before today's binary, whose path it shares.
+BASELINE ?= $(abspath $(CARGO_TARGET_DIR))/released/ancho-$(RELEASED)-release
+$(BASELINE): | setup
+	.ci/build-release $(RELEASED) "$@" release
+
+bench-pipeline: $(BASELINE) release
+	@sh deploy/setup.sh kafka
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench pipeline --executors $(EXECUTORS) --baseline "$(BASELINE)" $(PIPELINE_ARGS)
 
 bench-storage: release
 	@sh deploy/setup.sh postgres

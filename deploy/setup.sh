@@ -105,6 +105,11 @@ if [ "${1:-}" = postgres ]; then    # for `make bench-refresh`
     exists /usr/lib/postgresql/*/bin/initdb || need postgresql "the source that the benchmark copies and follows"
 fi
 
+if [ "${1:-}" = kafka ]; then    # for `make bench-pipeline`
+    have java || need default-jre-headless "runs the Kafka broker"
+    have mvn || need maven "fetches it"
+fi
+
 # Debian's package would start a server that listens on all addresses, so it is unpacked and not installed.
 if [ "${1:-}" = guest ]; then    # for `make test-deploy`
     have qemu-system-x86_64 || need qemu-system-x86 "runs the guest"

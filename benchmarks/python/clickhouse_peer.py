@@ -105,11 +105,15 @@ class Peer:
             writer.write_table(table)
         return {"ms": elapsed * 1000.0, "rows": table.num_rows}
 
+    def update(self, request: Message) -> Message:
+        self.connection.query(request["sql"])
+        return {"rows": 0}
+
     def clients(self, request: Message) -> Message:
         scripts = request["scripts"]
         return run_clients(scripts, [self.connect(self.timeout) for _ in scripts], fetch)
 
 
 peer = Peer()
-operations = {"open": peer.open, "load": peer.load, "query": peer.query, "clients": peer.clients}
+operations = {"open": peer.open, "load": peer.load, "query": peer.query, "update": peer.update, "clients": peer.clients}
 serve(operations)  # type: ignore[no-untyped-call]

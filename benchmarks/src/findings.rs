@@ -28,6 +28,13 @@ impl Findings {
         self.add(measure(name, unit, ancho, peer, aim));
     }
 
+    /// Adds the first run of both sides in milliseconds, and the medians of the others with the aim.
+    #[doc(hidden)]
+    pub fn runs(&mut self, name: &str, ancho: &[f64], (peer, theirs): (&'static str, &[f64]), aim: Option<f64>) {
+        self.cost(&format!("{name}, first run"), "ms", ancho[0], (peer, theirs[0]), None);
+        self.cost(name, "ms", percentile(&ancho[1..], 50), (peer, percentile(&theirs[1..], 50)), aim);
+    }
+
     /// Adds a time in seconds that should be a multiple of the other one.
     #[doc(hidden)]
     pub fn speed_up(&mut self, name: &str, before: f64, after: (&'static str, f64), aim: Option<f64>) {
@@ -36,8 +43,14 @@ impl Findings {
 
     fn add(&mut self, measure: Measure) {
         let measure = Measure { aim: measure.aim.filter(|_| !measure.ratio().is_nan()), ..measure };
-        outln!("{}{}", measure.line(), if measure.reached() == Some(true) { "  (met)" } else { "" });
+        print(&measure);
         self.measures.push(measure);
+    }
+
+    /// Prints the figures that have an aim again, as one table.
+    #[doc(hidden)]
+    pub fn print_aims(&self) {
+        self.measures.iter().filter(|measure| measure.aim.is_some()).for_each(print);
     }
 
     /// Adds figures that have been printed already.
@@ -82,6 +95,10 @@ impl Findings {
         ensure!(self.failures.is_empty(), "{}", self.failures.join("; "));
         Ok(())
     }
+}
+
+fn print(measure: &Measure) {
+    outln!("{}{}", measure.line(), if measure.reached() == Some(true) { "  (met)" } else { "" });
 }
 
 pub(crate) fn measure(

@@ -12,6 +12,7 @@
 //! * [`short`]: look-ups and small writes from many clients, next to DuckDB and PostgreSQL;
 //! * `dashboard`: short queries next to DuckDB, and beside other work on the same cluster;
 //! * `aged`: keyed tables that are written to, next to DuckDB;
+//! * `pipeline`: Kafka topics, JSON documents and incremental views;
 //! * [`findings`]: the figures and failures of a run in sections;
 //! * [`clients`]: concurrent clients, checked answers and alternating rounds, for such sections;
 //! * [`load`]: how fast files load, next to DuckDB;
@@ -52,6 +53,9 @@ pub mod namespaces;
 mod output;
 #[cfg(not(feature = "no-bench"))]
 mod peer;
+#[cfg(not(feature = "no-bench"))]
+#[doc(hidden)]
+pub mod pipeline;
 #[cfg(not(feature = "no-bench"))]
 pub mod postgres;
 #[cfg(not(feature = "no-bench"))]

@@ -144,7 +144,8 @@ mod tests {
     fn every_package_has_an_exact_version() {
         let tpcds = include_str!("../python/tpcds-requirements.txt");
         let clickhouse = include_str!("../python/clickhouse-requirements.txt");
-        for line in [REQUIREMENTS, tpcds, clickhouse].into_iter().flat_map(pins) {
+        let kafka = include_str!("../python/kafka-requirements.txt");
+        for line in [REQUIREMENTS, tpcds, clickhouse, kafka].into_iter().flat_map(pins) {
             let (name, version) = line.split_once("==").expect("name==version");
             assert!(!name.is_empty() && version.starts_with(|c: char| c.is_ascii_digit()), "{line}");
         }

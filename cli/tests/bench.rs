@@ -192,6 +192,46 @@ mod schema {
     }
 }
 
+#[cfg(all(target_os = "linux", feature = "kafka"))]
+mod pipeline {
+    mod full {
+        use std::env;
+
+        use crate::{aims, bench_with};
+
+        /// The aims of these sections at the smallest sizes, all of whose answers were right.
+        fn aims_of(sections: &str, flags: &str) -> Vec<f64> {
+            let dir = tempfile::tempdir().expect("a directory");
+            let arguments = format!("pipeline --only {sections} {flags} --repeat 1 --data-dir data");
+            let (text, report) = bench_with(dir.path(), &arguments);
+            assert!(text.ends_with("failures: 0\n"), "{text}");
+            assert_eq!(report["notes"], serde_json::json!([]), "{text}");
+            let table = text.split_once("the figures that have an aim:\n").expect("a table").1;
+            assert_eq!(table.lines().count(), aims(&report).len() + 1, "{text}");
+            aims(&report)
+        }
+
+        #[test]
+        fn paths_agree_with_plain_columns_and_clickhouse_and_load_beside_a_baseline() {
+            let baseline = env::var("ANCHO_RELEASED_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_ancho").to_owned());
+            assert_eq!(
+                aims_of("paths,load", &format!("--documents 20000 --baseline {baseline}")),
+                [1.5, 1.0, 1.1, 1.6]
+            );
+        }
+
+        #[test]
+        fn each_message_of_a_backlog_and_of_a_stream_arrives_once() {
+            assert_eq!(aims_of("backlog,lag", "--messages 5000 --rate 500 --duration 2s"), [0.3, 1.0]);
+        }
+
+        #[test]
+        fn views_refresh_incrementally_and_agree_with_duckdb() {
+            assert_eq!(aims_of("views", "--rows 20000"), [0.1, 0.1, 2.0, 2.0]);
+        }
+    }
+}
+
 #[cfg(target_os = "linux")]
 mod conditions {
     mod full {

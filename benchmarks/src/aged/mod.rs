@@ -5,6 +5,7 @@ mod queries;
 mod script;
 mod tables;
 
+pub(crate) use self::tables::Keys;
 pub use self::{changes::Changed, tables::Table};
 use crate::{
     findings::Findings,

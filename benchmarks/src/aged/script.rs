@@ -8,7 +8,7 @@ use super::AgedBench;
 use crate::{
     compare::{RowSet, diff},
     findings::percentile,
-    runner::{ADDED_MS, DuckDbEngine, MixedLoad, Observations, SqlEngine, unix_seconds},
+    runner::{DuckDbEngine, MixedLoad, Observations, SqlEngine, geometric_mean_ms, unix_seconds},
 };
 
 /// One run of a statement. Runs with the same label make one figure.
@@ -171,12 +171,10 @@ impl AgedBench<'_> {
         self.findings.rate(name, ours, (DuckDbEngine::NAME, theirs), Some(aim));
     }
 
-    /// Reports the geometric mean of the statements' times, each with [`ADDED_MS`].
+    /// Reports the geometric mean of the statements' times.
     pub(super) fn report_mean(&mut self, name: &str, labels: &[String], runs: Runs, aim: Option<f64>) {
         let times: Vec<[f64; 2]> = labels.iter().map(|label| self.times(label, runs)).collect();
-        let [ours, theirs] = [0, 1].map(|side: usize| {
-            f64::exp(times.iter().map(|pair| (pair[side] + ADDED_MS).ln()).sum::<f64>() / times.len() as f64)
-        });
+        let [ours, theirs] = [0, 1].map(|side: usize| geometric_mean_ms(times.iter().map(|pair| pair[side])));
         self.findings.cost(name, "ms", ours, (DuckDbEngine::NAME, theirs), aim);
     }
 }

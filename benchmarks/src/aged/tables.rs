@@ -107,19 +107,19 @@ impl Table {
     }
 }
 
-/// Hands out the keys of `orders` in a scattered order, each once.
-pub(super) struct Keys {
+/// Hands out the keys of a table in a scattered order, each once.
+pub(crate) struct Keys {
     rows: u64,
     pub(super) taken: u64,
 }
 
 impl Keys {
-    pub(super) fn new(rows: u64) -> Self {
+    pub(crate) fn new(rows: u64) -> Self {
         Self { rows, taken: 0 }
     }
 
     /// The next keys as a list of literals.
-    pub(super) fn list(&mut self, count: u64) -> String {
+    pub(crate) fn list(&mut self, count: u64) -> String {
         self.taken += count;
         comma_separated((self.taken - count..self.taken).map(|number| (number * STRIDE % self.rows).to_string()))
     }

@@ -7,7 +7,7 @@ use crate::python::PythonEnv;
 use ancho_macros::async_trait;
 use anyhow::Context;
 use arrow::record_batch::RecordBatch;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const SCRIPT: &str = concat!(
@@ -23,6 +23,7 @@ const REQUIREMENTS: &str = include_str!("../../python/clickhouse-requirements.tx
 /// Its answers never judge Ancho's: its decimal arithmetic is not that of standard SQL.
 pub struct ClickHouseEngine {
     database: Embedded,
+    dir: PathBuf,
 }
 
 impl ClickHouseEngine {
@@ -35,7 +36,8 @@ impl ClickHouseEngine {
         let install = || PythonEnv::ensure_cached("python-clickhouse", REQUIREMENTS);
         let python = tokio::task::spawn_blocking(install).await.context("prepare Python")??;
         let program = Program { title: "ClickHouse", python: &python, script: SCRIPT, settings: &[] };
-        Ok(Self { database: Embedded::start(&program, database, data, threads, Some(timeout)).await? })
+        let started = Embedded::start(&program, database, data, threads, Some(timeout)).await?;
+        Ok(Self { database: started, dir: database.to_owned() })
     }
 }
 
@@ -55,5 +57,16 @@ impl SqlEngine for ClickHouseEngine {
 
     async fn run_concurrently(&mut self, scripts: &[Vec<String>]) -> anyhow::Result<ConcurrentRun> {
         self.database.run_concurrently(scripts).await
+    }
+
+    /// ClickHouse reports no row count, so it is always 0.
+    async fn run_update(&mut self, sql: &str) -> anyhow::Result<i64> {
+        self.database.update(sql).await
+    }
+
+    async fn restart_processes(&mut self) -> anyhow::Result<()> {
+        self.database.restart(&self.dir).await?;
+        // Python imports modules for its first result.
+        self.run("SELECT 1").await.map(drop)
     }
 }

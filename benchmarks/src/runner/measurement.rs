@@ -16,6 +16,12 @@ use std::time::{Duration, UNIX_EPOCH};
 /// Added to both sides of a ratio, so that a few milliseconds do not decide it.
 pub(crate) const ADDED_MS: f64 = 10.0;
 
+/// The geometric mean of times, each with [`ADDED_MS`].
+pub(crate) fn geometric_mean_ms(times: impl ExactSizeIterator<Item = f64>) -> f64 {
+    let count = times.len() as f64;
+    f64::exp(times.map(|time| (time + ADDED_MS).ln()).sum::<f64>() / count)
+}
+
 /// A whole run. Its JSON and its text add to those of the report.
 #[derive(Debug, Serialize)]
 pub struct Measurement {

@@ -54,10 +54,10 @@ pub use flight_sql::FlightSqlEngine;
 #[doc(hidden)]
 pub use growth::Growth;
 #[cfg(not(feature = "no-bench"))]
-pub(crate) use measurement::{ADDED_MS, stored_files};
-#[cfg(not(feature = "no-bench"))]
 #[doc(hidden)]
 pub use measurement::{Measurement, Observations, stored_bytes, unix_seconds};
+#[cfg(not(feature = "no-bench"))]
+pub(crate) use measurement::{geometric_mean_ms, stored_files};
 #[doc(hidden)]
 pub use mixed::{MixedLoad, MixedRun, Timing};
 #[cfg(not(feature = "no-bench"))]

@@ -14,6 +14,7 @@ mod partitions;
 mod parts;
 mod peak_memory;
 mod peers;
+mod pipeline;
 mod recovery;
 mod refresh;
 mod scale_out;
@@ -94,6 +95,8 @@ pub(crate) enum AddedBenchmark {
     Store(store::Args),
     /// Changes of columns in transactions, conversions with USING, and queries under a row policy
     Schema(schema::Args),
+    /// JSON paths beside plain columns and ClickHouse, Kafka topics, and refreshes of views after small changes
+    Pipeline(pipeline::Args),
 }
 
 impl AddedBenchmark {
@@ -104,6 +107,7 @@ impl AddedBenchmark {
             Self::Aged(args) => Box::pin(aged::run(args)).await,
             Self::Store(args) => Box::pin(store::run(args)).await,
             Self::Schema(args) => Box::pin(schema::run(args)).await,
+            Self::Pipeline(args) => Box::pin(pipeline::run(args)).await,
         }
     }
 }

@@ -56,8 +56,12 @@ pub(super) async fn start_duckdb(data: &Dataset, options: &SuiteOptions) -> anyh
 /// Starts DuckDB on a new file in `dir`, without tables.
 pub(super) async fn empty_duckdb(dir: &Path, timeout: Option<Duration>) -> anyhow::Result<DuckDbEngine> {
     let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
-    let empty = Dataset { benchmark: Benchmark::Tpch, dir: dir.to_owned(), version: String::new(), tables: Vec::new() };
-    DuckDbEngine::start_with(&python, &dir.join("tables.duckdb"), &empty, cores(), timeout).await
+    DuckDbEngine::start_with(&python, &dir.join("tables.duckdb"), &no_tables(dir), cores(), timeout).await
+}
+
+/// What a peer starts with if statements make its tables.
+pub(super) fn no_tables(dir: &Path) -> Dataset {
+    Dataset { benchmark: Benchmark::Tpch, dir: dir.to_owned(), version: String::new(), tables: Vec::new() }
 }
 
 /// A path as a string literal.

@@ -112,10 +112,8 @@ struct Bench<'a> {
 }
 
 impl Bench<'_> {
-    /// Reports the first run of both sides, and the medians of the others with the aim.
     fn compare(&mut self, name: &str, peer: &'static str, [ours, theirs]: &[Vec<f64>; 2], aim: Option<f64>) {
-        self.findings.cost(&format!("{name}, first run"), "ms", ours[0], (peer, theirs[0]), None);
-        self.findings.cost(name, "ms", percentile(&ours[1..], 50), (peer, percentile(&theirs[1..], 50)), aim);
+        self.findings.runs(name, ours, (peer, theirs.as_slice()), aim);
     }
 
     /// One user is restricted by a policy. The other one has a policy that admits all rows, and writes the filter.
