@@ -16,6 +16,12 @@ def _arguments() -> argparse.Namespace:
     commands = parser.add_subparsers(dest="command", required=True)
     run = commands.add_parser("run", help="run the examples on temporary clusters")
     run.add_argument("--base-port", type=int, help="the first port to use; by default free ones are found")
+    run.add_argument(
+        "--kafka-python",
+        type=Path,
+        default=Path.home() / ".cache/ancho/kafka/bin/python",
+        help="a Python with the packages of kafka_broker/requirements.txt; by default that of the tests",
+    )
     run.add_argument("pages", nargs="*", metavar="PAGE", help="a path from the repository's root; by default all")
     generate = commands.add_parser("flags", help="write the pages of flags from the binary's --help")
     generate.add_argument("--check", action="store_true", help="write nothing, and fail if a page is stale")
@@ -51,7 +57,7 @@ def main() -> int:
     # Clusters outlive their parent, so a test runner's SIGTERM has to unwind the stack to stop them.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     pages = [read_page(name) for name in arguments.pages or guides()]
-    return 0 if run_pages(pages, binary, arguments.base_port) else 1
+    return 0 if run_pages(pages, binary, arguments.base_port, arguments.kafka_python.absolute()) else 1
 
 
 if __name__ == "__main__":

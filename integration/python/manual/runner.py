@@ -45,15 +45,15 @@ def _setup() -> Page:
     raise ManualError(f"{_SETUP_PAGE} has no `ancho apply`, which the other pages need")
 
 
-def run_pages(pages: list[Page], binary: Path, base_port: int | None) -> bool:
+def run_pages(pages: list[Page], binary: Path, base_port: int | None, kafka_python: Path) -> bool:
     """Whether all examples passed. One cluster runs at a time."""
     passed = []
     for page in pages:
         if page.starts_cluster:
-            with sandbox(binary, base_port) as box:
+            with sandbox(binary, base_port, kafka_python) as box:
                 passed.append(_run_and_report(box, page))
     if shared := [page for page in pages if page.examples and not page.starts_cluster]:
-        with sandbox(binary, base_port) as box:
+        with sandbox(binary, base_port, kafka_python) as box:
             if not _run(box, _setup()):
                 return False
             passed += [_run_and_report(box, page) for page in shared]

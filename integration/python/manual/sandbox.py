@@ -9,11 +9,12 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from . import REPOSITORY
+from .broker import Broker
 from .pages import Example, ManualError
 
 _MANUAL_DIRECTORY = "/tmp/ancho"
@@ -60,6 +61,7 @@ class Sandbox:
 
     root: Path
     base_port: int
+    broker: Broker
 
     @property
     def directory(self) -> Path:
@@ -72,7 +74,9 @@ class Sandbox:
 
     def run(self, example: Example) -> subprocess.CompletedProcess[str]:
         """Runs an example. Its output names the manual's directory and ports."""
-        command = [*_INTERPRETERS[example.language], self.localize(example.code)]
+        command = [*_INTERPRETERS[example.language], self.broker.localize(self.localize(example.code))]
+        if example.language == "python" and "confluent_kafka" in example.code:
+            command[0] = str(self.broker.python)
         # Nothing else is inherited: no proxy, no cloud credentials, no ANCHO_* settings.
         environment = {
             "PATH": f"{self.root / 'bin'}{os.pathsep}{os.environ.get('PATH', os.defpath)}",
@@ -101,14 +105,15 @@ class Sandbox:
         return subprocess.CompletedProcess(command, process.returncode, self._restore(out), self._restore(err))
 
     def _restore(self, text: str) -> str:
-        return _move_ports(text.replace(str(self.directory), _MANUAL_DIRECTORY), self.base_port, _MANUAL_PORT)
+        text = self.broker.restore(text).replace(str(self.directory), _MANUAL_DIRECTORY)
+        return _move_ports(text, self.base_port, _MANUAL_PORT)
 
 
 @contextmanager
-def sandbox(binary: Path, base_port: int | None) -> Iterator[Sandbox]:
+def sandbox(binary: Path, base_port: int | None, kafka_python: Path) -> Iterator[Sandbox]:
     """Yields a sandbox whose working directory has `examples/`. Stops every cluster in it at the end."""
-    with tempfile.TemporaryDirectory(prefix="ancho-manual-") as name:
-        box = Sandbox(Path(name).resolve(), base_port or _free_base_port())
+    with tempfile.TemporaryDirectory(prefix="ancho-manual-") as name, closing(Broker(kafka_python)) as broker:
+        box = Sandbox(Path(name).resolve(), base_port or _free_base_port(), broker)
         (box.root / "bin").mkdir()
         (box.root / "bin" / "ancho").symlink_to(binary)
         examples = box.root / "checkout" / "examples"

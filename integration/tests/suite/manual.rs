@@ -1,4 +1,5 @@
 //! The examples of the README and the guides run as written, and generated pages are current (`python/manual`).
+use ancho_benchmarks::python::PythonEnv;
 use ancho_integration::{cluster::processes::binary, run, turns};
 
 use crate::python::python;
@@ -6,8 +7,11 @@ use crate::python::python;
 #[test]
 fn the_examples_run() {
     run(async {
+        let requirements = include_str!("../../python/kafka_broker/requirements.txt");
+        let kafka = tokio::task::spawn_blocking(move || PythonEnv::ensure_cached("kafka", requirements)).await??;
         let _turn = turns::shared().await?;
-        python(&["manual", "run", "--binary", &binary()?.to_string_lossy()]).await
+        let kafka = kafka.python.to_string_lossy();
+        python(&["manual", "run", "--binary", &binary()?.to_string_lossy(), "--kafka-python", &kafka]).await
     });
 }
 
