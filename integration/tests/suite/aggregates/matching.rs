@@ -5,7 +5,7 @@ use anyhow::ensure;
 use super::{SCAN, check, run_all, text};
 
 /// Runs all cases, so that a failure lists each one that is wrong.
-async fn check_all(client: &ancho_integration::Client, cases: &[(String, bool)]) -> anyhow::Result<()> {
+pub(super) async fn check_all(client: &ancho_integration::Client, cases: &[(String, bool)]) -> anyhow::Result<()> {
     let mut wrong = Vec::new();
     for (sql, is_maintained) in cases {
         wrong.extend(check(client, sql, *is_maintained).await.err().map(|error| format!("{error:#}")));
@@ -15,7 +15,7 @@ async fn check_all(client: &ancho_integration::Client, cases: &[(String, bool)])
 }
 
 #[test]
-fn only_queries_with_the_grouping_calls_and_filter_of_a_view_use_it() {
+fn only_queries_with_the_keys_calls_and_filter_of_a_view_use_it() {
     run(async {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(2).start().await?;
@@ -44,7 +44,7 @@ fn only_queries_with_the_grouping_calls_and_filter_of_a_view_use_it() {
             (filtered(&format!("{filter} AND h > 0")), false),
             (filtered(&format!("{filter} AND random() < 2")), false),
             (filtered("at > '2024-01-02' AND v BETWEEN 1 AND 50"), false),
-            (filtered("true"), false),
+            (filtered("true"), true),
         ];
         let others = [
             ("SELECT g, h, count(*), sum(v), avg(v), max(v) FROM t GROUP BY g, h", true),
@@ -58,14 +58,15 @@ fn only_queries_with_the_grouping_calls_and_filter_of_a_view_use_it() {
                 "SELECT a.k, s FROM t a JOIN (SELECT k, sum(v) AS s FROM t GROUP BY k) b ON a.v = b.s WHERE a.k < 9",
                 true,
             ),
-            ("SELECT count(*) FROM t GROUP BY h, g", false),
+            ("SELECT count(*) FROM t GROUP BY h, g", true),
             ("SELECT min(v) FROM t GROUP BY g, h", false),
             ("SELECT sum(v * 2) FROM t", false),
-            ("SELECT count(v) FROM t", false),
+            ("SELECT count(v) FROM t", true),
+            ("SELECT count(f) FROM t", false),
             ("SELECT sum(DISTINCT v) FROM t", false),
             ("SELECT sum(v) FILTER (WHERE h = 2) FROM t", false),
-            ("SELECT sum(v) FROM t WHERE h = 2", false),
-            ("SELECT count(*) FROM t GROUP BY ROLLUP (g, h)", false),
+            ("SELECT sum(v) FROM t WHERE h = 2", true),
+            ("SELECT count(*) FROM t GROUP BY ROLLUP (g, h)", true),
             ("SELECT count(*) FROM (SELECT * FROM t LIMIT 5)", false),
         ];
         cases.extend(others.map(|(sql, is_maintained)| (sql.to_owned(), is_maintained)));

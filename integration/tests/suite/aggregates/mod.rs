@@ -2,6 +2,7 @@
 mod declaring;
 mod matching;
 pub(crate) mod random;
+mod roll_ups;
 mod short_path;
 
 use ancho_integration::{Client, client::sorted_rows};

@@ -43,6 +43,7 @@ fn an_unfiltered_view_is_read_without_a_plan_unless_many_rows_must_be_scanned() 
 
         for (sql, expected) in [
             ("SELECT sum(v) - 1 AS s FROM public.t x GROUP BY x.g HAVING count(*) > 3 ORDER BY s DESC LIMIT 1", true),
+            ("SELECT sum(v), max(g) FROM t", true),
             ("SELECT sum(v) FROM t WHERE v IS NULL", false),
             ("SELECT g, sum(v) FROM t GROUP BY g HAVING g > 0", false),
             ("SELECT g, max(v) FROM t GROUP BY g", false),

@@ -140,7 +140,8 @@ fn a_table_takes_on_the_order_of_its_filters_beside_a_transaction() {
         ] {
             client.update(sql).await?;
         }
-        let hot = "SELECT count(*) FROM t WHERE sensor = 7";
+        // The maintained aggregate does not answer it.
+        let hot = "SELECT max(id) FROM t WHERE sensor = 7";
         ensure!(pruned_zones(&client, hot).await? == 0);
         // Its snapshot keeps the unsorted file.
         let transaction = client.begin().await?;
