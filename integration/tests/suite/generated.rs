@@ -2,7 +2,7 @@
 use ancho_integration::{
     cluster::{
         in_process::ClusterBuilder,
-        processes::{ADMIN_PASSWORD, ProcessBuilder},
+        processes::{ADMIN_PASSWORD, ProcessBuilder, binary},
     },
     gate, run, turns,
 };
@@ -71,6 +71,34 @@ fn no_difference_under_other_literals_without_the_plan_cache() {
     with_and_without_the_plan_cache("3", 1.0);
 }
 
+/// Runs a module on a cluster of two executors, with arguments that are separated by spaces.
+fn run_module(module: &'static str, arguments: &'static str) {
+    run(async move {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(2).streams(2).start().await?;
+        let (flight, postgres) = (cluster.flight_url(), cluster.postgres_url());
+        let mut command = vec![module, "--url", flight.as_str()];
+        command.extend(arguments.split(' ').map(|word| if word == "POSTGRES" { postgres.as_str() } else { word }));
+        python(&command).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn no_difference_in_roll_ups() {
+    run_module("generator.roll_ups", "--queries 20");
+}
+
+#[test]
+fn no_difference_with_json_by_column() {
+    run_module("generator.json_paths", "--postgres-url POSTGRES --queries 1");
+}
+
+#[test]
+fn no_difference_in_incremental_views() {
+    run_module("generator.views", "--views 5 --steps 3");
+}
+
 #[test]
 fn the_generator_finds_and_shrinks_planted_faults() {
     run(python(&["unittest", "generator.test_generator"]));
@@ -102,6 +130,30 @@ mod full {
     #[test]
     fn no_difference_in_a_long_series_without_the_plan_cache() {
         with_and_without_the_plan_cache("120", 10.0);
+    }
+
+    #[test]
+    fn no_difference_in_many_roll_ups() {
+        run_module("generator.roll_ups", "--seeds 6");
+    }
+
+    #[test]
+    fn no_difference_in_many_documents() {
+        run_module("generator.json_paths", "--postgres-url POSTGRES --seeds 4");
+    }
+
+    #[test]
+    fn no_difference_in_views_of_large_tables() {
+        run_module("generator.views", "--seed 5 --rows 4000 --steps 4");
+    }
+
+    #[test]
+    fn no_difference_in_views_beside_moves_and_kills() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let binary = binary()?.display().to_string();
+            python(&["generator.views", "--binary", binary.as_str(), "--seed", "2", "--seeds", "2"]).await
+        });
     }
 
     #[test]
