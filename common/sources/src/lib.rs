@@ -28,6 +28,8 @@ mod flight_sql;
 pub mod http;
 #[cfg(feature = "iceberg")]
 mod iceberg;
+#[cfg(feature = "kafka")]
+mod kafka;
 #[cfg(any(feature = "delta", feature = "iceberg"))]
 mod lake;
 #[cfg(feature = "mongodb")]
@@ -42,6 +44,8 @@ pub mod push;
 mod sql;
 pub mod table;
 pub mod tls;
+#[doc(hidden)]
+pub mod topic;
 #[cfg(any(feature = "postgres", feature = "cdc"))]
 mod unsupported;
 pub mod writes;
@@ -117,6 +121,12 @@ fn connector(remote: &Remote) -> Result<Connector> {
         RemoteKind::Debezium => {
             Ok(Connector { open: |remote| Box::pin(debezium::open(remote)), changes: debezium::changes, ..UNSUPPORTED })
         }
+        #[cfg(feature = "kafka")]
+        RemoteKind::Kafka => Ok(Connector {
+            open: |from| Box::pin(async move { Err(Error::unsupported(format!("{} can be read only as a dataset", from.from))) }),
+            read: |remote, split, schema, batch_rows| Box::pin(topic::read(remote, split, schema, batch_rows)),
+            ..UNSUPPORTED
+        }),
         #[cfg(feature = "delta")]
         RemoteKind::DeltaLake => Ok(readable!(delta)),
         #[cfg(feature = "iceberg")]

@@ -77,7 +77,7 @@ impl DatasetSpec {
         let mut params = self.acceleration.params.clone();
         params.retain(|name, _| !stored::is_reserved(name));
         params.extend(self.acceleration.snapshots.clone());
-        if self.is_streamed() {
+        if self.is_streamed() || self.follows_topic() {
             // A stream commits several times a second, and a file for each commit would cost it three syncs.
             params.entry("cayenne_tail_max_bytes".to_owned()).or_insert_with(|| (64 << 10).to_string());
         }
@@ -237,7 +237,7 @@ impl DatasetSpec {
 
     fn appends_often(&self) -> bool {
         let interval = self.acceleration.refresh_check_interval.as_deref().and_then(stored::parse_duration);
-        self.appends() && interval.is_some_and(|interval| interval <= Duration::from_secs(300))
+        self.follows_topic() || (self.appends() && interval.is_some_and(|interval| interval <= Duration::from_secs(300)))
     }
 
     /// Whether its source is a log of changes.
@@ -269,6 +269,11 @@ impl DatasetSpec {
         let mut acceleration = match fields.get("acceleration") {
             Some((path, value)) => AccelerationSpec::read(&path, value, &declared, problems),
             None if declared.published => Some(AccelerationSpec::published()),
+            // A topic cannot be queried directly, so there is nothing to choose.
+            None if declared.is_topic() => {
+                let (path, empty) = (fields.path("acceleration"), Value::Mapping(serde_norway::Mapping::new()));
+                AccelerationSpec::read(&path, &empty, &declared, problems)
+            }
             None => Some(AccelerationSpec::disabled()),
         };
         // Without one, the other keys are still checked.
@@ -303,6 +308,7 @@ impl DatasetSpec {
             acceleration: acceleration?,
         };
         spec.check_pushed(path, problems);
+        spec.check_topic(path, problems);
         if let Some(Err(problem)) = spec.refresh_sql().map(|sql| check_refresh_sql(sql, &spec)) {
             problems.add(&path.key("acceleration").key(REFRESH_SQL), problem);
         }
@@ -324,7 +330,7 @@ fn check_needs(fields: &Fields<'_>, declared: &Declared<'_>, acceleration: &Acce
         Some(_) if [CACHING_MODE, DISABLED_MODE].contains(&mode) && acceleration.primary_key.is_empty() => {
             problems.warn(&path, "it has no effect for a dataset that loads no rows from its source");
         }
-        None if mode == APPEND_MODE => {
+        None if mode == APPEND_MODE && !declared.is_topic() => {
             problems.add(&path, "missing: `refresh_mode: append` tells new rows by their time; name that column");
         }
         _ => {}

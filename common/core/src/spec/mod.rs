@@ -58,6 +58,7 @@ pub mod settings;
 mod snapshots;
 mod statements;
 mod stored;
+mod topic;
 #[cfg(test)]
 mod tests;
 mod writes;

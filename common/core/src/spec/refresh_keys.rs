@@ -198,6 +198,9 @@ pub(super) fn check_refresh_sql(sql: &str, dataset: &super::DatasetSpec) -> Resu
         check_predicate(filter)?;
     }
     let Some(columns) = parts.columns else { return Ok(()) };
+    if dataset.is_topic() {
+        return Err("with `kafka:`, `columns` selects the columns: write SELECT *".to_owned());
+    }
     let stores_time = mode == APPEND_MODE || !key.is_empty() || dataset.refresh().retention_period.is_some();
     let time = dataset.time_column.iter().filter(|column| stores_time && *column != LAST_MODIFIED);
     let mut needed = key.iter().map(|column| (column, "primary_key")).chain(time.map(|column| (column, "time_column")));

@@ -183,7 +183,7 @@ pub(super) fn read_options(
 
 /// Fills in the default trigger of a dataset without distinct refreshes, and says why a trigger does not fit the mode.
 fn fit_trigger(options: &mut BTreeMap<String, String>, declared: &Declared<'_>, mode: &str) -> Option<&'static str> {
-    let continuous = mode == CACHING_MODE || (mode == CHANGES_MODE && declared.remote.is_some());
+    let continuous = mode == CACHING_MODE || (mode == CHANGES_MODE && declared.remote.is_some()) || declared.is_topic();
     // A log in files keeps the default of release 0.1.0, which refused a threshold without a trigger.
     if (continuous && !options.is_empty()) || (mode == CHANGES_MODE && options.contains_key(THRESHOLD)) {
         options.entry(TRIGGER.to_owned()).or_insert_with(|| "time_interval".to_owned());

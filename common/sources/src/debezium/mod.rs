@@ -9,7 +9,7 @@
 //! * `pushed` – the events of a request
 //!
 //! Topics:
-//! * `topic` – the source; `kafka`, `security`, `relay`, `listener` – brokers and partitions
+//! * `topic` – the source; `kafka` – its partitions
 //! * `cursor` – one partition, message by message; `position` – their offsets
 //! * `newest` – the table as its newest message describes it; `history` – its earlier columns
 //! * `stream` – the partitions merged into the source's order; `transactions` – where that order can be cut
@@ -27,8 +27,6 @@ mod history;
 #[cfg(feature = "kafka")]
 mod kafka;
 mod lineage;
-#[cfg(feature = "kafka")]
-mod listener;
 mod message;
 #[cfg(feature = "kafka")]
 mod newest;
@@ -36,12 +34,8 @@ mod poison;
 mod position;
 mod pushed;
 mod registry;
-#[cfg(feature = "kafka")]
-mod relay;
 mod rows;
 mod schema;
-#[cfg(feature = "kafka")]
-mod security;
 #[cfg(feature = "kafka")]
 mod stream;
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The parameters of a Debezium source: a Kafka topic with change events.
 use std::fmt;
 
-use super::{Problem, Remote, kind::RemoteKind, rules, schema_registry};
+use super::{Problem, Remote, rules, schema_registry};
 use crate::{
     runtime::error::{Error, Result},
     table::source::secret,
@@ -224,12 +224,17 @@ fn is_known(key: &str) -> bool {
     PARAMS.contains(&key) || NEWER_PARAMS.contains(&key)
 }
 
-fn is_registry_key(key: &str) -> bool {
-    schema_registry::is_key(RemoteKind::Debezium, key)
+/// Whether `key` says how to reach the brokers, which `kafka:` says in the same way.
+pub(super) fn is_connection_key(key: &str) -> bool {
+    key.starts_with("kafka_") && is_known(key)
+}
+
+fn is_registry_key(remote: &Remote, key: &str) -> bool {
+    schema_registry::is_key(remote.kind(), key)
 }
 
 pub(super) fn needs_version_3(remote: &Remote) -> bool {
-    remote.params.keys().any(|key| NEWER_PARAMS.contains(&key.as_str()) || is_registry_key(key))
+    remote.params.keys().any(|key| NEWER_PARAMS.contains(&key.as_str()) || is_registry_key(remote, key))
 }
 
 pub(super) fn local_paths(remote: &Remote) -> Result<Vec<String>> {
@@ -283,7 +288,7 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
     if !remote.params.contains_key(SERVERS) {
         problems.push(rules::at(SERVERS, "name the brokers, as host:port"));
     }
-    for (key, value) in remote.params.iter().filter(|(key, _)| !is_ignored(key) && !is_registry_key(key)) {
+    for (key, value) in remote.params.iter().filter(|(key, _)| !is_ignored(key) && !is_registry_key(remote, key)) {
         let checked = value.check().and_then(|()| match value.resolve_with(|_| None) {
             _ if (key == PASSWORD || key == CLIENT_SECRET) && !value.is_reference() => {
                 Err(rules::NOT_A_REFERENCE.to_owned())
@@ -305,7 +310,7 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::table::source::Secret;
+    use crate::table::source::{Secret, remote::kind::RemoteKind};
 
     fn remote(params: &[(&str, &str)]) -> Remote {
         let params = [(SERVERS, "a:1, b")].iter().chain(params).map(|(k, v)| ((*k).to_owned(), Secret::new(*v)));

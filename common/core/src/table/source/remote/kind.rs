@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 use super::{
     Declaration, cdc, databricks, debezium, dynamodb, flight_sql,
     http::{self, pagination::Pagination},
-    lake, localpod, mongodb, mysql, postgres,
+    kafka, lake, localpod, mongodb, mysql, postgres,
 };
 use crate::{runtime::release::ClusterVersion, table::source::Secret};
 
 pub(crate) const SUPPORTED: &str = "use file://, s3://, gs://, abfss://, http(s)://, postgres:, mysql:, mongodb:, dynamodb:, flightsql:, \
-    debezium:, cdc:, localpod:, databricks:, delta_lake: or iceberg:";
+    kafka:, debezium:, cdc:, localpod:, databricks:, delta_lake: or iceberg:";
 
 /// Which connector reads a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +40,8 @@ pub enum RemoteKind {
     /// `flightsql:table` or `spice.ai/…`
     #[serde(rename = "flightsql")]
     FlightSql,
+    /// `kafka:topic`
+    Kafka,
     /// Stands for a kind of a later release.
     #[cfg(test)]
     Added,
@@ -109,6 +111,7 @@ impl RemoteKind {
             Self::Dynamodb => dynamodb::DECLARATION,
             Self::Databricks => databricks::DECLARATION,
             Self::FlightSql => flight_sql::DECLARATION,
+            Self::Kafka => kafka::DECLARATION,
             #[cfg(test)]
             Self::Added => Declaration { since: |_, _| ClusterVersion(99), ..localpod::DECLARATION },
         }

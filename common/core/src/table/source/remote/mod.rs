@@ -10,6 +10,8 @@ pub mod dynamodb;
 pub mod flight_sql;
 pub mod http;
 #[doc(hidden)]
+pub mod kafka;
+#[doc(hidden)]
 pub mod kind;
 pub mod lake;
 #[doc(hidden)]

@@ -1,4 +1,4 @@
-//! The parameters of a schema registry, which `debezium:` and `cdc:` have under their own prefixes.
+//! The parameters of a schema registry, which `kafka:`, `debezium:` and `cdc:` have under their own prefixes.
 use url::Url;
 
 use super::{Problem, Remote, kind::RemoteKind};
@@ -14,7 +14,12 @@ const CLIENT_KEYS: [(&str, &str); 3] =
 /// The full name of a parameter, such as `url`.
 #[must_use]
 pub fn key(kind: RemoteKind, name: &str) -> String {
-    format!("{}_schema_registry_{name}", if kind == RemoteKind::Cdc { "cdc" } else { "debezium" })
+    let prefix = match kind {
+        RemoteKind::Cdc => "cdc",
+        RemoteKind::Kafka => "kafka",
+        _ => "debezium",
+    };
+    format!("{prefix}_schema_registry_{name}")
 }
 
 pub(super) fn is_key(kind: RemoteKind, given: &str) -> bool {

@@ -1,0 +1,60 @@
+//! What a `kafka:` dataset can and cannot set: offsets say what is new, and the topic cannot be queried.
+use super::{dataset::DatasetSpec, settings::keeps_repeats, stored};
+use crate::table::{
+    fields::{KeyPath, Problems},
+    source::remote::kind::RemoteKind,
+};
+
+impl DatasetSpec {
+    /// Whether its source is a Kafka topic of plain messages.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_topic(&self) -> bool {
+        self.source.remote().is_some_and(|remote| remote.kind() == RemoteKind::Kafka)
+    }
+
+    /// Whether it reads such a topic continuously, instead of on a schedule.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn follows_topic(&self) -> bool {
+        self.is_topic() && self.refresh().schedule.is_none()
+    }
+
+    pub(super) fn check_topic(&self, path: &KeyPath, problems: &mut Problems) {
+        if !self.is_topic() {
+            return;
+        }
+        let (options, acceleration, within) = (self.refresh(), &self.acceleration, path.key("acceleration"));
+        let refusals = [
+            (!options.accelerated, within.key("enabled"), "a topic cannot be queried directly: write true"),
+            (
+                options.use_source_on_zero_results,
+                within.key(stored::ON_ZERO_RESULTS),
+                "a topic cannot be queried directly: remove it",
+            ),
+            (
+                acceleration.refresh_append_overlap.is_some(),
+                within.key("refresh_append_overlap"),
+                "offsets say which messages are new: remove it",
+            ),
+            (
+                options.time_partition_column.is_some(),
+                path.key(stored::PARTITION_COLUMN),
+                "offsets say which messages are new: remove it",
+            ),
+            (
+                options.sync_columns,
+                path.key(stored::ON_SCHEMA_CHANGE),
+                "new fields of messages go to the column `_extra`: remove it, and declare new columns in `columns`",
+            ),
+            (
+                keeps_repeats(&acceleration.params),
+                within.key("params"),
+                "messages are applied by key: leave conflict detection on, or remove `primary_key`",
+            ),
+        ];
+        for (_, path, problem) in refusals.into_iter().filter(|(applies, ..)| *applies) {
+            problems.add(&path, problem);
+        }
+    }
+}
