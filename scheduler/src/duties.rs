@@ -12,7 +12,7 @@ use crate::{
     admin::names,
     cold_tier,
     context::{Engine, StatementContext},
-    datasets::{catalogs, mirroring, refresher, reloading, retention, streams},
+    datasets::{catalogs, mirroring, refresher, reloading, retention, streams, topics},
     departures, disks, failover, former_owners, health, locks, relayout, reorders,
     snapshot::{self, automatic, backups, history, journals},
     spreading, temporary,
@@ -78,6 +78,7 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.leading("change_stream_assignment", parts, |p| streams::assignment::run(p.node, p.engine.peers()));
     duties.always(streams::following::DUTY, parts, |p| streams::following::run(p.cluster, p.compute));
     duties.always("change_stream_lag", cluster, streams::status::run);
+    duties.leading(topics::DUTY, parts, |p| topics::run(p.cluster, p.compute));
     duties.leading(catalogs::leader::DUTY, parts, |p| catalogs::leader::run(p.cluster, p.compute));
     duties.leading(mirroring::DUTY, parts, |p| mirroring::run(p.node, p.cluster, p.compute));
     duties.leading(reloading::DUTY, parts, |p| reloading::run(p.cluster, p.compute, p.absence));

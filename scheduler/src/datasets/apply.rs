@@ -124,6 +124,9 @@ impl<'a> Applier<'a> {
         {
             return Ok(done);
         }
+        if spec.is_topic() {
+            return Box::pin(datasets::topics::apply(self.engine, spec)).await;
+        }
         // An apply ends the `refresh_sql` that was set at run time.
         let effective = &if refresh { effective(&state, stated)? } else { stated.clone() };
         let origin = match Box::pin(Origin::of(self.engine, effective)).await {
@@ -306,7 +309,7 @@ impl<'a> Applier<'a> {
     }
 
     /// A table that has its snapshots made unasked gets a last one before it is replaced.
-    async fn keep_last(&self, table: &Table, spec: &DatasetSpec) -> Result<()> {
+    pub(super) async fn keep_last(&self, table: &Table, spec: &DatasetSpec) -> Result<()> {
         if table.snapshot_policy()?.automatic.is_none() {
             return Ok(());
         }
@@ -332,6 +335,9 @@ impl<'a> Applier<'a> {
         }
         if spec.is_streamed() {
             return Box::pin(datasets::streams::apply(self.engine, spec, true)).await.map(drop);
+        }
+        if spec.is_topic() {
+            return Box::pin(datasets::topics::reload(self.engine, spec, lost)).await;
         }
         if Box::pin(self.bootstrap_again(spec, lost)).await? {
             return Ok(());

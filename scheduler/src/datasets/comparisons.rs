@@ -110,6 +110,7 @@ async fn of_columns(spec: &DatasetSpec, stored: &SchemaRef) -> Result<Vec<String
         && selection(spec).is_none();
     let (mut warnings, mut left_out) = (Vec::new(), Vec::<(String, String)>::new());
     match spec.source.remote_table() {
+        Some(_) if spec.is_topic() => {}
         Some(remote)
             if remote.kind().is_database()
                 || (warns && !matches!(remote.kind(), RemoteKind::Localpod | RemoteKind::Cdc)) =>

@@ -36,6 +36,10 @@ pub(super) fn warning(former: &Table, swaps: u64, spec: &DatasetSpec, action: &s
 /// `None` if it has only what its source gave, or what its source gets too.
 fn written(table: &Table, swaps: u64, spec: &DatasetSpec) -> Option<Written> {
     let loaded = table.dataset.as_ref().filter(|_| stores_rows(spec) && !table.is_published_elsewhere())?;
+    // Its batches look like the commits of statements, and leave their rows alone.
+    if spec.is_topic() {
+        return None;
+    }
     let is_newer =
         |partition: &Partition| partition.commits.last().is_some_and(|c| c.table_version > loaded.loaded_version);
     let has_newer = table.partitions.values().any(is_newer);

@@ -16,7 +16,7 @@
 //! * `pinning` – datasets that show an older snapshot
 //! * `queries` – datasets whose source is a query of this cluster
 //! * `refresher` – runs refreshes on a schedule and on demand, and reports on them
-//! * `streams` – datasets that follow a change stream
+//! * `streams` – datasets that follow a change stream; `topics`: a Kafka topic of plain messages
 //! * [`reloading`] – datasets that lost a partition
 mod aggregates;
 mod alteration;
@@ -50,6 +50,7 @@ mod selection;
 mod source;
 pub(crate) mod streams;
 mod survey;
+pub(crate) mod topics;
 mod widening;
 
 use ancho_common::error::{Error, ErrorKind, Result};

@@ -2,7 +2,7 @@
 use super::{dataset::DatasetSpec, settings::keeps_repeats, stored};
 use crate::table::{
     fields::{KeyPath, Problems},
-    source::remote::kind::RemoteKind,
+    source::remote::{kind::RemoteKind, mapping},
 };
 
 impl DatasetSpec {
@@ -46,6 +46,11 @@ impl DatasetSpec {
                 options.sync_columns,
                 path.key(stored::ON_SCHEMA_CHANGE),
                 "new fields of messages go to the column `_extra`: remove it, and declare new columns in `columns`",
+            ),
+            (
+                self.source.remote().is_some_and(mapping::sets_null),
+                path.key("params").key(mapping::VALUE_ACTION),
+                "it is not supported for a topic: write `kafka_on_bad_message: keep`",
             ),
             (
                 keeps_repeats(&acceleration.params),

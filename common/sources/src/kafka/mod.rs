@@ -20,6 +20,7 @@ use krafka::{
 use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
+    sync::OnceCell,
     time::{Instant, sleep, timeout},
 };
 
@@ -42,6 +43,8 @@ pub(crate) struct Client {
     client: krafka::Kafka,
     /// What one fetch returns of a partition. A larger batch comes alone.
     fetch_bytes: i32,
+    /// It asks for offsets.
+    unassigned: OnceCell<OpenConsumer>,
     _relay: Option<Relay>,
 }
 
@@ -68,7 +71,7 @@ impl Client {
                 return Err(mismatch.unwrap_or(error).context("connecting to Kafka"));
             }
         };
-        Ok(Arc::new(Self { options, client, fetch_bytes, _relay: relay }))
+        Ok(Arc::new(Self { options, client, fetch_bytes, unassigned: OnceCell::new(), _relay: relay }))
     }
 
     async fn consumer(&self) -> Result<OpenConsumer> {
@@ -116,7 +119,7 @@ impl Client {
     /// For each of so many partitions, the first offset from a time on, or that for [`EARLIEST`] or [`LATEST`]. It is `None`
     /// if the partition has no message that late.
     pub(crate) async fn offsets(&self, topic: &str, count: usize, timestamp: i64) -> Result<Vec<Option<i64>>> {
-        let consumer = self.consumer().await?;
+        let consumer = self.unassigned.get_or_try_init(|| self.consumer()).await?;
         let partitions: Vec<(&str, i32)> = (0..).take(count).map(|number| (topic, number)).collect();
         call(|| offsets_of(&consumer.0, &partitions, timestamp).boxed()).await
     }

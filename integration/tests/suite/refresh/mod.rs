@@ -9,6 +9,7 @@ mod federation;
 mod flight_sql;
 mod http;
 mod indexes;
+mod kafka;
 mod lake;
 mod loads;
 mod logs;

@@ -107,7 +107,8 @@ impl Declared<'_> {
     /// Its next refresh, if any is to come without being asked for.
     #[must_use]
     pub fn next(&self, policy: &Policy, now_ms: u64) -> Option<Next> {
-        if policy.is_mirror {
+        // The leader asks a topic itself whether its table can be made, without an entry for each try.
+        if policy.is_mirror || (policy.is_topic && self.table.is_none()) {
             return None;
         }
         let latest = self.refreshes.and_then(|state| state.history.back());

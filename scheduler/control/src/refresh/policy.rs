@@ -16,6 +16,7 @@ pub struct Policy {
     /// A start-up of the cluster refreshes it.
     pub on_startup: bool,
     pub(super) is_mirror: bool,
+    pub(super) is_topic: bool,
     pub(super) loads_in_background: bool,
     pub(super) interval_ms: Option<u64>,
     pub(super) cron: Option<Cron>,
@@ -38,11 +39,12 @@ impl Policy {
             None => (None, None),
         };
         // Files without a schedule are appended only on request, as in the first release.
-        let catches_up = spec.appends() && (options.schedule.is_some() || spec.source.remote().is_some());
+        let catches_up = spec.appends() && !spec.follows_topic() && (options.schedule.is_some() || spec.source.remote().is_some());
         Self {
             is_refreshed,
             on_startup: is_refreshed && (options.always_on_startup || catches_up),
             is_mirror,
+            is_topic: spec.is_topic(),
             loads_in_background: is_refreshed && options.ready_state != ReadyState::OnLoad,
             interval_ms,
             cron,

@@ -51,6 +51,7 @@ pub mod system;
 pub mod table;
 pub mod time_travel;
 pub mod time_zone;
+mod topics;
 mod users;
 pub mod views;
 mod workload_classes;

@@ -35,7 +35,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
         NAMES
             .into_iter()
             .chain([super::change_streams::NAME, "catalogs", disks::NAME, "dropped_tables", "relayouts"])
-            .chain([activity::SESSIONS, activity::SHAPES, reorders::NAME, workload_classes::NAME])
+            .chain([activity::SESSIONS, activity::SHAPES, reorders::NAME, super::topics::NAME, workload_classes::NAME])
             .collect()
     });
     ALL.iter().copied()
@@ -115,6 +115,7 @@ fn columns(name: &str, state: &ClusterState, running: &RunningLoads, access: &Ac
         "rejected_writes" => super::write_back::rejected(state),
         "snapshots" => snapshots(state),
         "tables" => tables(state),
+        super::topics::NAME => super::topics::columns(state, access),
         "users" => super::users::users(state),
         "versions" => versions(state),
         workload_classes::NAME => workload_classes::columns(state),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use ancho_common::{
     clock::now_ms,
     release::ClusterVersion,
+    source::remote::kafka::position::TopicPosition,
     spec::{DatasetSpec, refresh::ReadyState},
 };
 use ancho_control::{
@@ -32,10 +33,16 @@ impl Freshness {
         let now = now_ms();
         let mut last_refresh_ms = dataset.last_refresh_ms();
         let mut measured = None;
-        if let Some(table) = dataset.table.filter(|_| spec.is_streamed()) {
+        if let Some(table) = dataset.table.filter(|_| spec.is_streamed() || spec.follows_topic()) {
             let commits = table.partitions.values().filter_map(|partition| partition.commits.last());
             last_refresh_ms = last_refresh_ms.max(commits.map(|commit| commit.at_ms).max());
-            measured = crate::datasets::streams::status::lag(engine, table).map(millis);
+            measured = if spec.is_streamed() {
+                crate::datasets::streams::status::lag(engine, table).map(millis)
+            } else {
+                let state = engine.node().state();
+                let position = state.position(table.id).and_then(TopicPosition::parse);
+                position.map(|position| position.lag_ms(state.dataset_error(table).is_some(), now))
+            };
         }
         let stores_rows = policy.is_refreshed || spec.is_streamed() || spec.source.is_published();
         let age = last_refresh_ms.filter(|_| stores_rows).map(|at| now.saturating_sub(at));
@@ -82,6 +89,8 @@ pub(crate) fn not_ready(state: &ClusterState) -> Vec<String> {
     for dataset in refresh::datasets(state) {
         let reason = match dataset.table {
             None if dataset.is_loading => "is being loaded",
+            // Its topic is there, and has no message yet.
+            None if is_topic(&dataset) && !state.troubles.contains_key(dataset.name) => continue,
             None => "waits for its source",
             Some(table) if waits_for_append(state, table) => "has not been refreshed since it was restored",
             Some(_) => continue,
@@ -94,6 +103,10 @@ pub(crate) fn not_ready(state: &ClusterState) -> Vec<String> {
         }
     }
     reasons
+}
+
+fn is_topic(dataset: &Declared<'_>) -> bool {
+    DatasetSpec::from_definition(dataset.definition).is_ok_and(|spec| spec.is_topic())
 }
 
 /// Whether queries wait for the first append after a bootstrap. With the other ready states they read the source.

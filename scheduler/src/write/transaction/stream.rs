@@ -95,13 +95,35 @@ impl StreamTransaction {
         (state, table): (&ClusterState, &Table),
         row_ids: LogicalPlan,
     ) -> PlanResult<()> {
+        self.stage(attempt, (state, table), row_ids, WriteKind::Change(WriteForm::Deletes)).await.map(drop)
+    }
+
+    /// Adds the rows of a plan, which its tasks send to the owners. Returns their number.
+    ///
+    /// # Errors
+    /// As [`Writer::write_within`].
+    pub(crate) async fn append(
+        &self,
+        attempt: &Attempt,
+        (state, table): (&ClusterState, &Table),
+        rows: LogicalPlan,
+    ) -> PlanResult<u64> {
+        self.stage(attempt, (state, table), rows, WriteKind::Append).await
+    }
+
+    async fn stage(
+        &self,
+        attempt: &Attempt,
+        (state, table): (&ClusterState, &Table),
+        input: LogicalPlan,
+        kind: WriteKind<'_>,
+    ) -> PlanResult<u64> {
         let caller = Caller::default();
-        let target = || new_target(state, table, WriteForm::Deletes);
-        let kind = WriteKind::Change(WriteForm::Deletes);
-        let sent = self.writer.stage(attempt, (table, kind), row_ids, target, Delivery::AHEAD, &caller).await?;
-        let own = self.transaction.staged();
+        let target = || new_target(state, table, kind.form());
+        let sent = self.writer.stage(attempt, (table, kind), input, target, Delivery::AHEAD, &caller).await?;
+        let (own, rows) = (self.transaction.staged(), sent.affected_rows());
         self.keep(self.writer.end_within(sent, (table, own.as_ref()), &caller).await?);
-        Ok(())
+        Ok(rows)
     }
 
     /// Makes all writes visible and stores the positions, or does neither.

@@ -1,0 +1,210 @@
+//! Applies the spec of a `kafka:` dataset. Its table may have messages that the topic has lost, so it is replaced only on request.
+use std::{sync::Arc, time::Duration};
+
+use ancho_common::{
+    alter::ColumnChange,
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
+    source::remote::kafka::{ReadOptions, Start, position::TopicPosition},
+    spec::DatasetSpec,
+};
+use ancho_control::{
+    raft::submit::propose,
+    state::{Awaited, ClusterState, Command, PositionUpdate, Table, TableName},
+};
+use ancho_planner::options::PlanOptions;
+use ancho_sources::topic::{self, columns::metadata};
+use arrow::datatypes::{Field, Schema, SchemaRef};
+use futures::FutureExt;
+use serde_json::Value;
+
+use super::{
+    batch::{self, Batch, Loaded, Mode},
+    plan, recovery, remote_of,
+};
+use crate::{
+    context::StatementContext,
+    datasets::{
+        aggregates,
+        alteration::Alteration,
+        append::refusal,
+        apply::{Applier, dataset_of, declared, done, is_made_for, loadable, table_of},
+        column_types,
+        decision::Change,
+        load::sort,
+        source::{effective, mismatch},
+    },
+    write::WriteKind,
+};
+
+/// How often a load starts again after another one came first, and the pause before that.
+const CONFLICTS: u32 = 20;
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Creates the table or adjusts it, and loads the messages that the topic has now.
+pub(in crate::datasets) async fn apply(engine: &StatementContext, spec: &DatasetSpec) -> Result<Value> {
+    let state = engine.node().linearizable().await?;
+    let former = state.table(&TableName::of_dataset(&spec.name));
+    let Some(table) = former else { return create(engine, spec, None, false).boxed().await };
+    let (dataset, is_loaded) = (declared(table)?, table.load.is_none());
+    let was = dataset.spec()?;
+    if !is_loaded || spec.acceleration.recreate || !was.appends() {
+        if is_loaded {
+            Applier::new(engine).keep_last(table, spec).boxed().await?;
+        }
+        return create(engine, spec, Some(table), false).boxed().await;
+    }
+    if dataset.from != spec.source.from.to_string() {
+        return Err(refusal(spec, "source changed"));
+    }
+    adjust(engine, spec, table).boxed().await?;
+    let rows = catch_up(engine, table.id).boxed().await?;
+    Ok(done(spec, Change::Appended.name(), rows))
+}
+
+/// Loads a table with `mode: memory` again.
+pub(in crate::datasets) async fn reload(engine: &StatementContext, spec: &DatasetSpec, lost: &Table) -> Result<()> {
+    create(engine, spec, Some(lost), true).boxed().await.map(drop)
+}
+
+/// Makes the table with its first rows, or waits for a message to take the columns from. If `former` is lost, it has them.
+pub(super) async fn create(
+    engine: &StatementContext,
+    spec: &DatasetSpec,
+    former: Option<&Table>,
+    is_lost: bool,
+) -> Result<Value> {
+    let (remote, name, state) = (remote_of(spec)?, TableName::of_dataset(&spec.name), engine.node().state());
+    let (topic, lost) = (topic::open(remote)?, former.filter(|_| is_lost));
+    let start = match ReadOptions::of(remote)?.start {
+        Start::Latest if found_empty(&state, spec) => Start::Earliest,
+        start => start,
+    };
+    let extent = topic.extent().await?;
+    let firsts = recovery::firsts(topic.as_ref(), &extent, start).await?;
+    let schema = match lost {
+        Some(lost) => Some(Arc::clone(&lost.schema.0)),
+        None => topic.columns(&extent, &firsts).await?.map(|fields| with_metadata(spec, fields)).transpose()?,
+    };
+    let Some(schema) = schema else { return wait(engine, spec, former.is_some()).await };
+    check(engine, spec, &schema)?;
+    let (dataset, effective) = (dataset_of(spec), if is_lost { effective(&state, spec)? } else { spec.clone() });
+    let kind = lost.map_or(WriteKind::Refresh(&dataset), |lost| WriteKind::Reload(&dataset, lost));
+    let (position, progress) = (TopicPosition::at(&extent, &firsts), engine.loads().begin(name.to_string()));
+    let (mut loaded, applier) = (None, Applier::new(engine));
+    let (outcome, effective, seen_ms) = (&mut loaded, &effective, extent.seen_ms);
+    let load = move |table: TableId| {
+        async move {
+            let batch = Batch { engine, spec: effective, table, position, seen_ms, mode: Mode::First(kind, progress) };
+            *outcome = Some((table, batch.run().await?));
+            Ok(0)
+        }
+        .boxed()
+    };
+    applier.create(table_of(spec, name, schema, dataset.clone())?, former.map(|table| table.id), load).boxed().await?;
+    let (id, Loaded { mut rows, left, bad_message, .. }) =
+        loaded.ok_or_else(|| Error::internal("a topic's table was made without its load"))?;
+    if let Some(error) = bad_message {
+        return Err(error);
+    }
+    let state = engine.node().linearizable().await?;
+    sort(engine, &state, &*loadable(&state, id)?).boxed().await;
+    // Otherwise the leader has begun to load the rest.
+    if left > 0 && !spec.follows_topic() {
+        rows += catch_up(engine, id).boxed().await?;
+    }
+    let replaces = former.is_some_and(|table| table.load.is_none());
+    Ok(done(spec, if replaces { Change::Replaced } else { Change::Created }.name(), rows))
+}
+
+/// Whether the dataset waits because its topic was empty. All messages are newer than its apply then.
+fn found_empty(state: &ClusterState, spec: &DatasetSpec) -> bool {
+    state.awaited(&TableName::of_dataset(&spec.name)).is_some()
+        && state.refresh_state(&spec.name).is_none_or(|known| known.unfinished.is_none())
+}
+
+async fn wait(engine: &StatementContext, spec: &DatasetSpec, has_table: bool) -> Result<Value> {
+    if has_table {
+        return Err(Error::invalid(format!(
+            "{} has no message to take the columns from; declare them in `columns`, or drop the table first",
+            spec.source.from
+        )));
+    }
+    let (name, definition) = (TableName::of_dataset(&spec.name), spec.definition());
+    if engine.node().state().awaited(&name).is_none_or(|awaited| awaited.definition != definition) {
+        let dataset = Awaited { definition, from: spec.source.from.to_string() };
+        propose(engine.node(), Command::AwaitDataset { name, dataset }).boxed().await?;
+    }
+    Ok(done(spec, "waiting", 0))
+}
+
+/// The stored form of the messages' columns, and then those from Kafka's records.
+fn with_metadata(spec: &DatasetSpec, fields: Vec<Field>) -> Result<SchemaRef> {
+    let key = &spec.acceleration.primary_key;
+    let used: Vec<&str> = key.iter().chain(&spec.time_column).map(String::as_str).collect();
+    let own = column_types::stored(spec, &Schema::new(fields))?;
+    let all = own.fields().iter().map(|field| field.as_ref().clone()).chain(metadata(remote_of(spec)?, &used)?);
+    let all = all.map(|field| {
+        let is_key = key.contains(field.name());
+        field.with_nullable(!is_key)
+    });
+    Ok(Arc::new(Schema::new(all.collect::<Vec<_>>())))
+}
+
+/// Whether the filters and aggregates of the spec fit the columns.
+fn check(engine: &StatementContext, spec: &DatasetSpec, schema: &SchemaRef) -> Result<()> {
+    aggregates::check(engine, spec, schema)?;
+    let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?;
+    plan::wanted(attempt.session(), spec, schema).map(drop)
+}
+
+/// Adds the columns that the spec asks for, and stores its settings. Both apply to later messages only.
+async fn adjust(engine: &StatementContext, spec: &DatasetSpec, table: &Table) -> Result<()> {
+    if !is_made_for(table, spec, &table.schema.0) {
+        return Err(refusal(spec, "key, partitions or fixed parameters changed"));
+    }
+    let required = with_metadata(spec, topic::open(remote_of(spec)?)?.required_columns().await?)?;
+    let (stored, mut added) = (&table.schema.0, Vec::new());
+    for field in required.fields() {
+        let Some((_, old)) = stored.fields().find(field.name()) else {
+            added.push(Arc::clone(field));
+            continue;
+        };
+        if let Some(why) = mismatch(&Schema::new(vec![Arc::clone(old)]), &Schema::new(vec![Arc::clone(field)])) {
+            return Err(refusal(spec, &format!("columns changed ({why})")));
+        }
+    }
+    let all: Vec<_> = stored.fields().iter().chain(&added).cloned().collect();
+    check(engine, spec, &Arc::new(Schema::new(all)))?;
+    let changes: Vec<_> = added.iter().map(|field| ColumnChange::Add { column: field.as_ref().clone() }).collect();
+    for tried in (1..=CONFLICTS).filter(|_| !changes.is_empty()) {
+        // The position stays as it is. A batch that commits meanwhile is a conflict.
+        let expected = engine.node().linearizable().await?.position(table.id).map(str::to_owned);
+        let position = PositionUpdate { table: table.id, token: expected.clone().unwrap_or_default(), expected };
+        match Alteration::checked(engine, table, changes.clone())?.commit(engine, position).await {
+            Err(error) if error.kind == ErrorKind::Conflict && tried < CONFLICTS => tokio::time::sleep(PAUSE).await,
+            Err(error) => return Err(error),
+            Ok(()) => break,
+        }
+    }
+    let table = loadable(&*engine.node().linearizable().await?, table.id)?;
+    let definition = Some(spec.definition()).filter(|new| declared(&table).is_ok_and(|old| old.definition != *new));
+    Applier::new(engine).adjust(&table, spec, definition).boxed().await
+}
+
+/// Loads until the table has as many more messages as the topic had at first. Returns the number of rows.
+async fn catch_up(engine: &StatementContext, table: TableId) -> Result<u64> {
+    let (mut rows, mut left, mut conflicts) = (0, u64::MAX, 0);
+    while left > 0 {
+        match batch::next(engine, table).boxed().await {
+            Ok(Loaded { bad_message: Some(error), .. }) => return Err(error),
+            Ok(loaded) => (rows, left) = (rows + loaded.rows, left.saturating_sub(loaded.offsets).min(loaded.left)),
+            Err(error) if error.kind == ErrorKind::Conflict && conflicts < CONFLICTS => {
+                conflicts += 1;
+                tokio::time::sleep(PAUSE).await;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(rows)
+}

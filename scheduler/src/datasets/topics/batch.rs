@@ -1,0 +1,176 @@
+//! One commit of a topic's messages, together with the position after them.
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
+    source::remote::kafka::{
+        ReadOptions,
+        position::{Range, TopicPosition},
+    },
+    spec::DatasetSpec,
+};
+use ancho_control::state::{ClusterState, PositionUpdate, Table};
+use ancho_frontend::caller::Caller;
+use ancho_planner::{attempt::Attempt, catalog::loads::LoadProgress, refusal::PlanResult};
+use ancho_sources::topic::{self, Scan};
+use arrow::{array::AsArray, compute::{filter_record_batch, not}};
+use futures::{FutureExt, TryStreamExt};
+
+use super::{plan, recovery, remote_of};
+use crate::{
+    context::StatementContext,
+    datasets::{
+        apply::loadable,
+        streams::keyed::failed,
+    },
+    write::{WriteKind, transaction::StreamTransaction},
+};
+
+/// The most offsets of a commit, so that a backlog becomes visible in steps and a failure repeats little.
+const MAX_OFFSETS: u64 = 4_000_000;
+/// The same for the first load, which also chooses the table's layout.
+const MAX_FIRST_OFFSETS: u64 = 50_000_000;
+
+/// What a commit did.
+#[derive(Debug, Default)]
+pub(super) struct Loaded {
+    pub(super) rows: u64,
+    /// The offsets that it read, and those that are left.
+    pub(super) offsets: u64,
+    pub(super) left: u64,
+    /// It ended before this message.
+    pub(super) bad_message: Option<Error>,
+}
+
+/// Loads the next messages of a table that exists. It proposes nothing if the topic has not changed.
+///
+/// # Errors
+/// `Conflict` if another load came first; `Invalid` for lost messages.
+pub(super) async fn next(engine: &StatementContext, id: TableId) -> Result<Loaded> {
+    // The state comes first: a position that is newer than the topic's ends would look like a loss.
+    let state = engine.node().linearizable().await?;
+    let table = loadable(&state, id)?;
+    let spec = &state.effective_spec(&table)?;
+    let (remote, expected) = (remote_of(spec)?, state.position(id).map(str::to_owned));
+    let (topic, options) = (topic::open(remote)?, ReadOptions::of(remote)?);
+    let extent = topic.extent().await?;
+    let stored = expected.as_deref().and_then(TopicPosition::parse);
+    let mut position = match stored.clone() {
+        Some(position) => position,
+        None => recovery::position(engine, (topic.as_ref(), &extent), &options, id).boxed().await?,
+    };
+    let context = |error: Error| error.context(&format!("loading {}", remote.from));
+    if let Some(lost) = position.update(&extent, options.skips_lost).map_err(context)? {
+        tracing::warn!(dataset = spec.name, lost, "messages of the topic are skipped");
+    }
+    let Some(stored) = stored.filter(|_| recovery::is_complete(&table)) else {
+        position.rewind(&extent);
+        recovery::commit(engine, &table, PositionUpdate { table: id, expected, token: position.token() }).await?;
+        return Ok(Loaded { left: position.lag(), ..Loaded::default() });
+    };
+    let is_unchanged = (&stored.topic_id, &stored.partitions) == (&position.topic_id, &position.partitions);
+    if is_unchanged && position.lag() == 0 {
+        return Ok(Loaded::default());
+    }
+    let batch = Batch { engine, spec, table: id, position, seen_ms: extent.seen_ms, mode: Mode::Next { expected } };
+    batch.run().boxed().await
+}
+
+/// Which commit of a table it is.
+pub(super) enum Mode<'a> {
+    /// It ends the load of a new table.
+    First(WriteKind<'a>, LoadProgress),
+    Next { expected: Option<String> },
+}
+
+/// See the module.
+pub(super) struct Batch<'a> {
+    pub(super) engine: &'a StatementContext,
+    /// With the `refresh_sql` that is in effect.
+    pub(super) spec: &'a DatasetSpec,
+    pub(super) table: TableId,
+    /// Before the batch, with the ends that the topic had at `seen_ms`.
+    pub(super) position: TopicPosition,
+    pub(super) seen_ms: u64,
+    pub(super) mode: Mode<'a>,
+}
+
+impl Batch<'_> {
+    pub(super) async fn run(&self) -> Result<Loaded> {
+        let limit = match self.mode {
+            // The messages of a key may be in several partitions, and are ordered only within one commit.
+            _ if !self.spec.acceleration.primary_key.is_empty() => u64::MAX,
+            Mode::First(..) => MAX_FIRST_OFFSETS,
+            Mode::Next { .. } => MAX_OFFSETS,
+        };
+        let ranges = self.position.ranges(limit);
+        let error = match self.commit(&ranges).boxed().await {
+            Err(error) if error.kind == ErrorKind::Invalid => error,
+            outcome => return outcome,
+        };
+        // An executor's error has only a text, so this scheduler looks for the message itself.
+        let table = loadable(&self.engine.node().state(), self.table)?;
+        let scan = Scan::new(&table.schema.0, &table.primary_key, ranges);
+        let topic = topic::open(remote_of(self.spec)?)?;
+        let Some((good, error)) = topic.before_bad_message(&scan).await? else { return Err(error) };
+        Ok(Loaded { bad_message: Some(error), ..self.commit(&good).boxed().await? })
+    }
+
+    async fn commit(&self, ranges: &[Range]) -> Result<Loaded> {
+        let mut after = self.position.clone();
+        after.advance(ranges, self.seen_ms);
+        let token = &after.token();
+        let written = self.engine.attempts(|state, attempt| async move {
+            let table = loadable(&state, self.table)?;
+            let update = |expected| vec![PositionUpdate { table: self.table, expected, token: token.clone() }];
+            match &self.mode {
+                Mode::First(kind, progress) => {
+                    progress.loading(None);
+                    let attempt = attempt.reporting_to(progress);
+                    let rows = plan::first_rows(attempt.session(), self.spec, &table, ranges)?;
+                    let (writer, caller) = (self.engine.writer().with_positions(update(None)), Caller::default());
+                    writer.write(&attempt, &state, &table, rows, *kind, &caller).boxed().await
+                }
+                Mode::Next { expected } if expected.as_ref() == Some(token) => Ok(0),
+                Mode::Next { expected } => {
+                    let transaction = StreamTransaction::new(self.engine.writer());
+                    let rows = self.stage(&transaction, &attempt, (&state, &table), ranges).boxed().await?;
+                    transaction.commit(update(expected.clone())).boxed().await?;
+                    Ok(rows)
+                }
+            }
+        });
+        let (rows, offsets) = (written.await?, ranges.iter().map(|range| range.offsets()).sum());
+        Ok(Loaded { rows, offsets, left: after.lag(), bad_message: None })
+    }
+
+    async fn stage(
+        &self,
+        transaction: &StreamTransaction,
+        attempt: &Attempt,
+        (state, table): (&ClusterState, &Arc<Table>),
+        ranges: &[Range],
+    ) -> PlanResult<u64> {
+        if ranges.is_empty() {
+            return Ok(0);
+        }
+        if table.primary_key.is_empty() {
+            let rows = plan::new_rows(attempt.session(), self.spec, table, ranges, &self.position.repeated(ranges))?;
+            return transaction.append(attempt, (state, table), rows).boxed().await;
+        }
+        // The changes pass through this scheduler, so that the owners delete by key and no query reads the table.
+        let changes = plan::changes(attempt.session(), self.spec, table, ranges)?.build()?;
+        let (mut write, mut rows) = (transaction.write(state, table)?, 0);
+        let mut batches = attempt.stream(changes).boxed().await?;
+        while let Some(mut batch) = batches.try_next().await? {
+            rows += batch.num_rows() as u64;
+            let is_deleted = batch.remove_column(batch.num_columns() - 1);
+            let is_deleted = is_deleted.as_boolean();
+            write.upsert(&filter_record_batch(&batch, &not(is_deleted).map_err(failed)?).map_err(failed)?).await?;
+            write.delete_keys(&filter_record_batch(&batch, is_deleted).map_err(failed)?).await?;
+        }
+        write.finish().await?;
+        Ok(rows)
+    }
+}

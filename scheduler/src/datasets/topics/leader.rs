@@ -1,0 +1,147 @@
+//! The leader follows each topic that has no schedule, and makes the tables of those that waited for their brokers or for a
+//! first message. A batch is one Raft entry, and an idle topic causes none.
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use ancho_common::{
+    compute::Compute,
+    duty::{Wakeups, fail_on_panic},
+    error::{ErrorKind, Result},
+    source::remote::kafka::position::TopicPosition,
+    spec::DatasetSpec,
+};
+use ancho_control::{
+    refresh,
+    state::{ClusterState, Executor, Table, TableName},
+};
+use ancho_sources::topic;
+use futures::FutureExt;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{applying, batch, recovery, remote_of};
+use crate::{
+    context::StatementContext,
+    datasets::{note, pool},
+};
+
+pub(crate) const DUTY: &str = "topics";
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How often an idle topic is asked for its ends, and how often for its ID and partitions too.
+const POLL_EVERY: Duration = Duration::from_millis(100);
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// The least time between the starts of two batches. Shorter ones would make more files, and little less lag.
+const BATCH_EVERY: Duration = Duration::from_millis(400);
+/// The first pause after a failure, and the longest.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+/// From so many offsets on, a batch gives way to queries.
+const BACKLOG: i64 = 500_000;
+
+/// The leader's duty; batches are planned on `compute`.
+pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute) {
+    // By definition, so that a changed one starts without its pause.
+    let mut running: BTreeMap<String, AbortOnDropHandle<Result<()>>> = BTreeMap::new();
+    let mut wakeups = Wakeups::new(engine.node().watch(), LOOK_EVERY);
+    loop {
+        let state = wakeups.next().await;
+        let mut former = std::mem::take(&mut running);
+        // The search saves parsing the definitions of all other datasets.
+        for dataset in refresh::datasets(&state).into_iter().filter(|dataset| dataset.definition.contains("kafka:")) {
+            if let Some((definition, task)) = former.remove_entry(dataset.definition)
+                && !task.is_finished()
+            {
+                running.insert(definition, task);
+            } else if let Ok(spec) = DatasetSpec::from_definition(dataset.definition)
+                && (spec.follows_topic() || (spec.is_topic() && dataset.table.is_none()))
+            {
+                let follower = Follower { engine: Arc::clone(&engine), spec, checked: None };
+                let work = compute.run(fail_on_panic(DUTY, follower.run().boxed()));
+                running.insert(dataset.definition.to_owned(), AbortOnDropHandle::new(tokio::spawn(work)));
+            }
+        }
+        // A task that panics is started again.
+        wakeups.at((!running.is_empty()).then(|| Instant::now() + PAUSES.1));
+    }
+}
+
+struct Follower {
+    engine: Arc<StatementContext>,
+    spec: DatasetSpec,
+    /// When the last batch without a failure began.
+    checked: Option<Instant>,
+}
+
+impl Follower {
+    async fn run(mut self) -> Result<()> {
+        let mut pause = PAUSES.0;
+        loop {
+            let started = Instant::now();
+            match self.step().boxed().await {
+                Ok(None) => return Ok(()),
+                Ok(Some(period)) => {
+                    pause = PAUSES.0;
+                    sleep_until(started + period).await;
+                }
+                Err(error) if error.kind == ErrorKind::Conflict => sleep(POLL_EVERY).await,
+                Err(error) => {
+                    self.checked = None;
+                    if pause == PAUSES.0 {
+                        tracing::warn!(dataset = self.spec.name, %error, "a topic could not be loaded; it is retried");
+                    }
+                    // One transient failure, as when a node restarts, is not worth an alert.
+                    if pause > PAUSES.0 || !error.kind.retryable() {
+                        note(self.engine.node(), &self.spec.name, Some(&error)).await;
+                    }
+                    sleep(pause).await;
+                    pause = (pause * 2).min(PAUSES.1);
+                }
+            }
+        }
+    }
+
+    /// Returns the time from its start to the next step. `None` once a schedule has taken over.
+    async fn step(&mut self) -> Result<Option<Duration>> {
+        let (state, name) = (self.engine.node().state(), TableName::of_dataset(&self.spec.name));
+        let table = state.table(&name);
+        // An apply or a refresh would only repeat the work.
+        let is_busy = state.refresh_state(&self.spec.name).is_some_and(|known| known.run.is_some())
+            || table.is_some_and(|table| table.load.is_some());
+        if is_busy || !state.executors.values().any(Executor::may_take) {
+            return Ok(Some(POLL_EVERY));
+        }
+        let Some(table) = table else {
+            if state.awaited(&name).is_some() {
+                let (engine, spec) = (Arc::clone(&self.engine), self.spec.clone());
+                let create = async move { applying::create(&engine, &spec, None, false).await };
+                pool::run(&self.spec, create.boxed()).await?;
+                note(self.engine.node(), &self.spec.name, None).await;
+            }
+            return Ok(Some(BATCH_EVERY));
+        };
+        if !self.spec.follows_topic() {
+            return Ok(None);
+        }
+        let backlog = self.backlog(&state, table).await?;
+        if backlog == Some(0) && self.checked.is_some_and(|at| at.elapsed() < CHECK_EVERY) {
+            return Ok(Some(POLL_EVERY));
+        }
+        let (engine, id, started) = (Arc::clone(&self.engine), table.id, Instant::now());
+        let next = async move { batch::next(&engine, id).await }.boxed();
+        let loaded = if backlog >= Some(BACKLOG) { pool::run(&self.spec, next).await? } else { next.await? };
+        if let Some(error) = loaded.bad_message {
+            return Err(error);
+        }
+        self.checked = Some(started);
+        note(self.engine.node(), &self.spec.name, None).await;
+        Ok(Some(if loaded.offsets > 0 && loaded.left == 0 { BATCH_EVERY } else { POLL_EVERY }))
+    }
+
+    /// How many offsets the known partitions are away from the position. `None` if a batch has to find out.
+    async fn backlog(&self, state: &ClusterState, table: &Table) -> Result<Option<i64>> {
+        let position = state.position(table.id).and_then(TopicPosition::parse);
+        let Some(position) = position.filter(|_| recovery::is_complete(table)) else { return Ok(None) };
+        let topic = topic::open(remote_of(&self.spec)?)?;
+        // A batch says why, for instance that the topic is gone.
+        let Ok(ends) = topic.ends(position.partitions.len()).await else { return Ok(None) };
+        Ok(Some(position.partitions.iter().zip(ends).map(|(own, end)| (end - own.next).abs()).sum()))
+    }
+}

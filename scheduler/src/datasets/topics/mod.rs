@@ -1,0 +1,26 @@
+//! Datasets from Kafka topics. Each commit has the rows of some ranges of offsets together with the position after them,
+//! which is compared and swapped. So any scheduler may load at any time, and no message is stored twice.
+//!
+//! * `applying` – creates the table, or changes it in place
+//! * `batch` – one commit; `plan` – its rows
+//! * `recovery` – the position of a table whose rows were restored or lost
+//! * `leader` – follows the topics
+mod applying;
+mod batch;
+mod leader;
+mod plan;
+mod recovery;
+
+use ancho_common::{
+    error::{Error, Result},
+    source::remote::Remote,
+    spec::DatasetSpec,
+};
+
+pub(super) use self::applying::{apply, reload};
+pub(crate) use self::leader::{DUTY, run};
+
+fn remote_of(spec: &DatasetSpec) -> Result<&Remote> {
+    let remote = spec.source.remote().filter(|_| spec.is_topic());
+    remote.ok_or_else(|| Error::conflict(format!("dataset {} does not read a topic any more", spec.name)))
+}
