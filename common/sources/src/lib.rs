@@ -123,7 +123,9 @@ fn connector(remote: &Remote) -> Result<Connector> {
         }
         #[cfg(feature = "kafka")]
         RemoteKind::Kafka => Ok(Connector {
-            open: |from| Box::pin(async move { Err(Error::unsupported(format!("{} can be read only as a dataset", from.from))) }),
+            open: |from| {
+                Box::pin(async move { Err(Error::unsupported(format!("{} can be read only as a dataset", from.from))) })
+            },
             read: |remote, split, schema, batch_rows| Box::pin(topic::read(remote, split, schema, batch_rows)),
             ..UNSUPPORTED
         }),

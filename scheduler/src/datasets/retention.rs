@@ -121,7 +121,8 @@ async fn evict(engine: &StatementContext, table: TableId) -> Result<u64> {
             let Some(rows) = evicted(attempt.session(), &spec, table)? else { return Ok(0) };
             // `Expire` conflicts with every other write, and a stream has many.
             let is_busy = spec.is_streamed() || spec.is_topic();
-            let as_loaded = table.dataset.as_ref().filter(|dataset| dataset.loaded_version == table.version && !is_busy);
+            let as_loaded =
+                table.dataset.as_ref().filter(|dataset| dataset.loaded_version == table.version && !is_busy);
             let kind = as_loaded.map_or(WriteKind::Change(WriteForm::Deletes), WriteKind::Expire);
             engine.writer().write(&attempt, &state, table, rows, kind, &Caller::default()).await
         })

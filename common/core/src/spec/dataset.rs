@@ -237,7 +237,8 @@ impl DatasetSpec {
 
     fn appends_often(&self) -> bool {
         let interval = self.acceleration.refresh_check_interval.as_deref().and_then(stored::parse_duration);
-        self.follows_topic() || (self.appends() && interval.is_some_and(|interval| interval <= Duration::from_secs(300)))
+        self.follows_topic()
+            || (self.appends() && interval.is_some_and(|interval| interval <= Duration::from_secs(300)))
     }
 
     /// Whether its source is a log of changes.

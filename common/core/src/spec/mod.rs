@@ -58,9 +58,9 @@ pub mod settings;
 mod snapshots;
 mod statements;
 mod stored;
-mod topic;
 #[cfg(test)]
 mod tests;
+mod topic;
 mod writes;
 mod yaml;
 

@@ -76,7 +76,8 @@ impl Declared<'_> {
 
     /// Whether the source has the table's rows, so that queries can read it instead.
     pub(super) fn can_fall_back(&self, mode: &str) -> bool {
-        (is_batch(mode) && !self.is_query() && !self.is_topic()) || (mode == CHANGES_MODE && self.remote == Some(RemoteKind::Postgres))
+        (is_batch(mode) && !self.is_query() && !self.is_topic())
+            || (mode == CHANGES_MODE && self.remote == Some(RemoteKind::Postgres))
     }
 }
 

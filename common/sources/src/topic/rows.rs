@@ -103,7 +103,8 @@ pub(super) struct Rows {
 impl Rows {
     pub(super) fn new(remote: &Remote, scan: &Scan) -> Result<Self> {
         let own = scan.schema.fields().iter().filter(|field| !RESERVED.contains(&field.name().as_str()));
-        let required = |field: &FieldRef| field.as_ref().clone().with_nullable(!scan.primary_key.contains(field.name()));
+        let required =
+            |field: &FieldRef| field.as_ref().clone().with_nullable(!scan.primary_key.contains(field.name()));
         let columns: Fields = own.map(required).collect();
         let key: Fields = columns.iter().filter(|field| !field.is_nullable()).cloned().collect();
         let keys = match key.is_empty() {
@@ -201,7 +202,8 @@ fn microseconds(time_ms: i64) -> Option<i64> {
 
 /// An object of strings, with the last value of a repeated name. Bytes that are not UTF-8 are written as `\x` and hex.
 fn headers(record: &ConsumerRecord) -> String {
-    let text = |bytes: &Bytes| str::from_utf8(bytes).map_or_else(|_| format!("\\x{}", hex::encode(bytes)), str::to_owned);
+    let text =
+        |bytes: &Bytes| str::from_utf8(bytes).map_or_else(|_| format!("\\x{}", hex::encode(bytes)), str::to_owned);
     let members = record.headers.iter().map(|(name, value)| (name.clone(), Value::from(value.as_ref().map(text))));
     Value::Object(members.collect::<Map<String, Value>>()).to_string()
 }

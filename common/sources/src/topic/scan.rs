@@ -53,7 +53,8 @@ impl Scan {
     }
 
     fn split(&self, range: Range) -> Result<Bytes> {
-        let own = serde_json::to_vec(&(&self.primary_key, range)).map_err(|error| Error::internal(error.to_string()))?;
+        let own =
+            serde_json::to_vec(&(&self.primary_key, range)).map_err(|error| Error::internal(error.to_string()))?;
         Ok([MARK, &declared::split(&self.schema, &own)?[..]].concat().into())
     }
 

@@ -39,7 +39,8 @@ impl Policy {
             None => (None, None),
         };
         // Files without a schedule are appended only on request, as in the first release.
-        let catches_up = spec.appends() && !spec.follows_topic() && (options.schedule.is_some() || spec.source.remote().is_some());
+        let catches_up =
+            spec.appends() && !spec.follows_topic() && (options.schedule.is_some() || spec.source.remote().is_some());
         Self {
             is_refreshed,
             on_startup: is_refreshed && (options.always_on_startup || catches_up),

@@ -62,7 +62,9 @@ const SELF_FILTERING: [&str; 3] = ["queries", "sessions", "statement_shapes"];
 pub fn role_for_system_table(name: &str) -> Option<Role> {
     match name {
         _ if OF_STATE.contains(&name) || SELF_FILTERING.contains(&name) => None,
-        system::LOADS | super::change_streams::NAME | super::topics::NAME | "catalogs" | "write_back" => Some(Role::Read),
+        system::LOADS | super::change_streams::NAME | super::topics::NAME | "catalogs" | "write_back" => {
+            Some(Role::Read)
+        }
         _ => Some(Role::Admin),
     }
 }

@@ -24,9 +24,12 @@ struct Row<'a> {
 pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
     let mut all = Vec::new();
     for table in state.listed().filter(|table| table.load.is_none()) {
-        let Some(topic) = table.dataset.as_ref().and_then(|dataset| dataset.from.strip_prefix("kafka:")) else { continue };
+        let Some(topic) = table.dataset.as_ref().and_then(|dataset| dataset.from.strip_prefix("kafka:")) else {
+            continue;
+        };
         let Some(position) = state.position(table.id).and_then(TopicPosition::parse) else { continue };
-        let error = state.dataset_error(table).map(|cause| shown_cause((state, access), &table.name, &cause).to_owned());
+        let error =
+            state.dataset_error(table).map(|cause| shown_cause((state, access), &table.name, &cause).to_owned());
         let lag_ms = position.lag_ms(error.is_some(), now_ms());
         for (partition, progress) in (0..).zip(position.partitions) {
             all.push(Row { table, topic, partition, progress, lag_ms, error: error.clone() });

@@ -79,7 +79,10 @@ fn competes_with_refreshes(state: &ClusterState, spec: &DatasetSpec) -> bool {
     // The leader starts a child as soon as this apply has changed its parent.
     let follows =
         stored.follows_inputs() && (may_load || datasets::queries::graph::unseen_versions(state, spec).is_some());
-    follows || stored.is_topic() || state.refresh_sql_override(&spec.name).is_some() || (may_load && Policy::of(&stored).is_scheduled())
+    follows
+        || stored.is_topic()
+        || state.refresh_sql_override(&spec.name).is_some()
+        || (may_load && Policy::of(&stored).is_scheduled())
 }
 
 fn stored(state: &ClusterState, spec: &DatasetSpec) -> Option<DatasetSpec> {

@@ -14,16 +14,16 @@ use ancho_control::state::{ClusterState, PositionUpdate, Table};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, catalog::loads::LoadProgress, refusal::PlanResult};
 use ancho_sources::topic::{self, Scan};
-use arrow::{array::AsArray, compute::{filter_record_batch, not}};
+use arrow::{
+    array::AsArray,
+    compute::{filter_record_batch, not},
+};
 use futures::{FutureExt, TryStreamExt};
 
 use super::{plan, recovery, remote_of};
 use crate::{
     context::StatementContext,
-    datasets::{
-        apply::loadable,
-        streams::keyed::failed,
-    },
+    datasets::{apply::loadable, streams::keyed::failed},
     write::{WriteKind, transaction::StreamTransaction},
 };
 
@@ -81,7 +81,9 @@ pub(super) async fn next(engine: &StatementContext, id: TableId) -> Result<Loade
 pub(super) enum Mode<'a> {
     /// It ends the load of a new table.
     First(WriteKind<'a>, LoadProgress),
-    Next { expected: Option<String> },
+    Next {
+        expected: Option<String>,
+    },
 }
 
 /// See the module.

@@ -54,7 +54,8 @@ pub(super) async fn position(
     table: TableId,
 ) -> Result<TopicPosition> {
     let stored = stored_offsets(engine, table).boxed().await?;
-    let is_beyond = |(partition, (_, last)): &(&usize, &(i64, i64))| extent.ends.get(**partition).is_none_or(|end| last >= end);
+    let is_beyond =
+        |(partition, (_, last)): &(&usize, &(i64, i64))| extent.ends.get(**partition).is_none_or(|end| last >= end);
     if let Some((partition, (_, last))) = stored.iter().find(is_beyond).filter(|_| !options.skips_lost) {
         return Err(Error::invalid(format!(
             "the table has offset {last} of partition {partition}, which the topic has not reached; if the topic was \
@@ -81,7 +82,9 @@ async fn stored_offsets(engine: &StatementContext, table: TableId) -> Result<BTr
         let offsets = |column: usize| batch.column(column).as_primitive::<Int64Type>().iter();
         let rows = batch.column(0).as_primitive::<Int32Type>().iter().zip(offsets(1).zip(offsets(2)));
         // Statements may have inserted rows without an offset.
-        bounds.extend(rows.filter_map(|(partition, (low, high))| Some((usize::try_from(partition?).ok()?, (low?, high?)))));
+        bounds.extend(
+            rows.filter_map(|(partition, (low, high))| Some((usize::try_from(partition?).ok()?, (low?, high?)))),
+        );
     }
     Ok(bounds)
 }
@@ -103,7 +106,9 @@ pub(super) async fn commit(engine: &StatementContext, table: &Table, position: P
         request: None,
         schema_version: table.schema_version,
     };
-    propose(engine.node(), Command::WithPositions { command: Box::new(command), positions: vec![position] }).boxed().await?;
+    propose(engine.node(), Command::WithPositions { command: Box::new(command), positions: vec![position] })
+        .boxed()
+        .await?;
     tracing::info!(dataset = %table.name, "the topic is read again, since the table's rows were restored or lost");
     Ok(())
 }

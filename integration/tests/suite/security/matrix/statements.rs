@@ -31,6 +31,7 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("SHOW CREATE TABLE t", Read, Succeeds),
     ("EXPLAIN SELECT * FROM t", Read, Succeeds),
     ("EXPLAIN ANALYZE SELECT * FROM t", Read, Succeeds),
+    ("SELECT * FROM system.topics", Read, Succeeds),
     ("SELECT * FROM system.write_back", Read, Succeeds),
     ("SELECT * FROM system.rejected_writes", Admin, Succeeds),
     ("SELECT * FROM system.users", Admin, Succeeds),

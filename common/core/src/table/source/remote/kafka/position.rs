@@ -125,7 +125,10 @@ impl TopicPosition {
             // An added partition begins at 0.
             let next = self.partitions.get(number).map_or(0, |own| own.next);
             if next < start {
-                Some(format!("retention removed offsets {next} to {} of partition {number} before they were read", start - 1))
+                Some(format!(
+                    "retention removed offsets {next} to {} of partition {number} before they were read",
+                    start - 1
+                ))
             } else {
                 (end < next).then(|| format!("partition {number} now ends at offset {end}, but was read up to {next}"))
             }
@@ -156,7 +159,8 @@ impl TopicPosition {
     #[must_use]
     pub fn ranges(&self, limit: u64) -> Vec<Range> {
         let whole = |(partition, own): (i32, &Progress)| Range { partition, from: own.next, to: own.end };
-        let mut ranges: Vec<Range> = (0..).zip(&self.partitions).map(whole).filter(|range| range.offsets() > 0).collect();
+        let mut ranges: Vec<Range> =
+            (0..).zip(&self.partitions).map(whole).filter(|range| range.offsets() > 0).collect();
         let parts = ranges.iter().map(|range| range.offsets()).sum::<u64>().div_ceil(limit);
         for range in &mut ranges {
             range.to = range.from.saturating_add_unsigned(range.offsets().div_ceil(parts));
