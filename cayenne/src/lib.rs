@@ -132,11 +132,15 @@ pub use partition::index_usage::IndexUsage;
 pub use partition::pin::{FileInfo, PinnedVersion};
 pub use partition::removal::{remove_partition, set_metastore_aside};
 pub use partition::verify::{DamagedFile, VerifyReport};
-pub use scan::by_join::index_keys_hint;
+#[doc(hidden)]
+pub use scan::changes::{changed_rows, count_changed_rows};
 #[doc(hidden)]
 pub use scan::compare::rows_only_in;
 pub use scan::compare::same_rows;
 pub use scan::join_keys::join_key_hint;
+pub use scan::key_hint::index_keys_hint;
+#[doc(hidden)]
+pub use scan::key_hint::routed_keys_hint;
 #[doc(hidden)]
 pub use scan::scan_balanced;
 #[doc(hidden)]

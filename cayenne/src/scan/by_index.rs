@@ -74,21 +74,26 @@ pub(crate) fn narrow(
         Err(reason) => return Ok((files, Some(LookupFacts { reason: Some(reason), ..LookupFacts::default() }))),
     };
     let budget = if asked.hashes.len() > 1 { MAX_ROWS } else { u64::MAX };
-    Ok(match look_up(&files, &asked, budget) {
+    Ok(match look_up(&files, &asked, None, budget) {
         Some((left, facts)) => (left, Some(facts)),
         None => (files, Some(LookupFacts { reason: Some("too_many_candidates"), ..LookupFacts::default() })),
     })
 }
 
 /// The files, or rows of them, that may have the keys. `None` as soon as there are more than `budget` candidate rows.
-pub(super) fn look_up(files: &[PinnedFile], asked: &Asked<'_>, budget: u64) -> Option<(Vec<PinnedFile>, LookupFacts)> {
+/// `by_file` has the hashes that are left for each file.
+pub(super) fn look_up(files: &[PinnedFile], asked: &Asked<'_>, by_file: Option<&[Vec<u64>]>, budget: u64) -> Option<(Vec<PinnedFile>, LookupFacts)> {
     let mut facts = LookupFacts { index: Some(name(asked.columns)), ..LookupFacts::default() };
     if let Some(first) = files.first() {
         first.pin.inner().lookup.count_probe(&asked.definition.text);
     }
     let mut left = Vec::with_capacity(files.len());
-    for file in files {
-        match rows_of(file, asked, budget - facts.candidate_rows) {
+    for (number, file) in files.iter().enumerate() {
+        let hashes = by_file.map_or(&asked.hashes, |all| &all[number]);
+        if hashes.is_empty() && by_file.is_some() {
+            continue;
+        }
+        match rows_of(file, &asked.definition, hashes, budget - facts.candidate_rows) {
             None => {
                 facts.uncovered_files += 1;
                 left.push(file.clone());
@@ -169,14 +174,14 @@ fn hashes(definition: &Definition, values: &[Vec<ScalarValue>], table: &TableSch
 
 /// The rows of a file that may match and are not deleted; `None` if the index does not have the file. The search ends once it
 /// has more than `budget` rows.
-fn rows_of(file: &PinnedFile, asked: &Asked<'_>, budget: u64) -> Option<RoaringTreemap> {
+fn rows_of(file: &PinnedFile, definition: &Definition, hashes: &[u64], budget: u64) -> Option<RoaringTreemap> {
     let inner = file.pin.inner();
     let data = &file.entry.file;
-    let run = inner.lookup.find(data.id, &asked.definition.text)?;
+    let run = inner.lookup.find(data.id, &definition.text)?;
     let deleted = file.entry.deleted.as_deref();
     let mut rows = RoaringTreemap::new();
     let (mut beyond, mut count) = (false, 0);
-    let found = run.find_while(&asked.hashes, |row| {
+    let found = run.find_while(hashes, |row| {
         let row = u64::from(row);
         beyond |= row >= data.summary.rows;
         if deleted.is_none_or(|deleted| !deleted.positions().contains(row)) && rows.insert(row) {

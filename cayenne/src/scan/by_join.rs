@@ -1,20 +1,18 @@
 //! A scan of the rows that a secondary index finds for the keys of a join.
 
-use std::fmt::{self, Display, Formatter};
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, UInt64Array};
+use arrow::array::{Array, AsArray, UInt64Array};
 use arrow::compute::{cast, take};
-use arrow::datatypes::{DataType, Field, FieldRef, Schema};
+use arrow::datatypes::{DataType, Int64Type};
 use arrow::error::ArrowError;
 use datafusion::common::ScalarValue;
-use datafusion::error::Result as DFResult;
-use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::PhysicalExpr;
 
-use super::Predicates;
 use super::by_index::{self, Asked, LookupFacts, MAX_KEYS, MAX_ROWS};
+use super::key_hint::{IndexKeysHint, by_partition};
 use super::reader::PinnedFile;
+use super::{Predicates, by_join_key};
 use crate::error::{Error, Result};
 use crate::lookup_index::definition::Definition;
 use crate::lookup_index::hasher::Hasher;
@@ -25,70 +23,29 @@ use crate::schema::TableSchema;
 const FEW_ROWS: u64 = 4096;
 /// Reading a row by position costs about as much as scanning this many.
 const SCANNED_PER_CANDIDATE: u64 = 32;
+/// Most keys, counting their combinations with the values of a filter.
+const MAX_JOIN_KEYS: usize = 1 << 17;
+/// So many searches of a key in a file are made whatever the size of the table.
+const FEW_PROBES: u64 = 4096;
 
 /// A value, or why no index is used.
 type OrReason<T> = std::result::Result<T, &'static str>;
-
-/// A hint for [`ScanRequest::predicates`](super::ScanRequest::predicates): rows whose values in `columns` (by index in the
-/// table) are not among `keys` may be left out. `keys` has one array for each column, and is `None` if the join has too many.
-///
-/// The hint is used with a secondary index over these columns, and possibly others that the predicates fix. Keys are cast to
-/// the columns' types; one that is NULL or does not fit matches no row. The index is read while the scan is planned.
-#[must_use]
-pub fn index_keys_hint(columns: Vec<usize>, keys: Option<Vec<ArrayRef>>) -> Arc<dyn PhysicalExpr> {
-    Arc::new(IndexKeysHint { columns, keys })
-}
-
-/// See [`index_keys_hint`].
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct IndexKeysHint {
-    columns: Vec<usize>,
-    keys: Option<Vec<ArrayRef>>,
-}
-
-impl Eq for IndexKeysHint {}
-
-impl std::hash::Hash for IndexKeysHint {
-    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
-        std::hash::Hash::hash(&self.columns, state);
-    }
-}
-
-impl Display for IndexKeysHint {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "columns {:?} IN join keys", self.columns)
-    }
-}
-
-impl PhysicalExpr for IndexKeysHint {
-    fn return_field(&self, _: &Schema) -> DFResult<FieldRef> {
-        Ok(Arc::new(Field::new("in_join_keys", DataType::Boolean, false)))
-    }
-
-    /// The join itself tests the rows.
-    fn evaluate(&self, _: &RecordBatch) -> DFResult<ColumnarValue> {
-        Ok(ColumnarValue::Scalar(ScalarValue::Boolean(Some(true))))
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn PhysicalExpr>> {
-        Vec::new()
-    }
-
-    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn PhysicalExpr>>) -> DFResult<Arc<dyn PhysicalExpr>> {
-        Ok(self)
-    }
-
-    fn fmt_sql(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        Display::fmt(self, f)
-    }
-}
+type Narrowed = (Vec<PinnedFile>, Option<LookupFacts>);
 
 /// As [`by_index::narrow`], but by the keys of a join where the exact predicates alone leave many rows.
-pub(super) fn narrow(
-    files: Vec<PinnedFile>,
-    predicates: &Predicates,
-    table: &TableSchema,
-) -> Result<(Vec<PinnedFile>, Option<LookupFacts>)> {
+pub(super) fn narrow(files: Vec<PinnedFile>, predicates: &Predicates, table: &TableSchema) -> Result<Narrowed> {
+    let by_key = predicates.index_keys.iter().find_map(|hint| by_join_key::narrow(&files, hint, table).transpose());
+    match by_key.transpose()? {
+        None => by_secondary_index(files, predicates, table),
+        Some((left, facts)) if facts.uncovered_files == 0 => Ok((left, Some(facts))),
+        Some((left, facts)) => {
+            let other = by_secondary_index(files, predicates, table)?;
+            Ok(if other.1.as_ref().is_some_and(|facts| facts.index.is_some()) { other } else { (left, Some(facts)) })
+        }
+    }
+}
+
+fn by_secondary_index(files: Vec<PinnedFile>, predicates: &Predicates, table: &TableSchema) -> Result<Narrowed> {
     let Some(first) = files.first().filter(|_| !predicates.index_keys.is_empty()) else {
         return by_index::narrow(files, &predicates.exact, table);
     };
@@ -103,9 +60,12 @@ pub(super) fn narrow(
         budget = budget.min(facts.candidate_rows.max(FEW_ROWS));
     }
     let tuning = first.pin.inner().tuning();
-    let found = choose(&tuning.indexes, predicates, table)?.and_then(|asked| {
-        let (files, found) = by_index::look_up(&files, &asked, budget).ok_or("too_many_candidates")?;
-        Ok((files, LookupFacts { join_keys: Some(asked.hashes.len()), ..found }))
+    let found = choose(&tuning.indexes, predicates, &files, table)?.and_then(|search| {
+        let most = (rows / search.hint.rows_per_key(table)).max(FEW_PROBES);
+        let hashes = search.by_file(&files, table, most).ok_or("too_many_keys")?;
+        let (files, found) =
+            by_index::look_up(&files, &search.asked, Some(hashes.as_slice()), budget).ok_or("too_many_candidates")?;
+        Ok((files, LookupFacts { join_keys: Some(search.asked.hashes.len()), ..found }))
     });
     match found {
         Ok((files, found)) => return Ok((files, Some(found))),
@@ -115,32 +75,95 @@ pub(super) fn narrow(
     Ok((left, Some(facts)))
 }
 
+/// The keys of a hint in one index.
+struct Search<'a> {
+    asked: Asked<'a>,
+    hint: &'a IndexKeysHint,
+    /// Of all keys in their order, once for each combination of constants.
+    hashes: Vec<Option<u64>>,
+}
+
+impl Search<'_> {
+    /// For each file, the sorted hashes of the keys that its partition and its bounds allow. `None` for over `most` in all.
+    fn by_file(&self, files: &[PinnedFile], table: &TableSchema, most: u64) -> Option<Vec<Vec<u64>>> {
+        let integers = self.hint.columns.iter().find_map(|&column| {
+            let values = self.hint.values(column).filter(|_| table.logical.field(column).data_type().is_integer())?;
+            Some((column, cast(values, &DataType::Int64).ok()?.as_primitive::<Int64Type>().clone()))
+        });
+        let (mut all, mut probes) = (Vec::with_capacity(files.len()), 0);
+        for own in by_partition(files) {
+            let numbers = self.hint.numbers_in(&own[0].pin);
+            for file in own {
+                let bounded = integers.as_ref().and_then(|(column, keys)| Some((bounds(file, *column)?, keys)));
+                let mut hashes = Vec::new();
+                for key in numbers.iter().map(|number| *number as usize) {
+                    let is_outside = bounded.is_some_and(|((min, max), keys)| {
+                        keys.is_valid(key) && !(min..=max).contains(&keys.value(key))
+                    });
+                    if !is_outside {
+                        hashes.extend(self.hashes.iter().skip(key).step_by(self.hint.count()).flatten().copied());
+                    }
+                }
+                hashes.sort_unstable();
+                hashes.dedup();
+                probes += hashes.len() as u64;
+                if probes > most {
+                    return None;
+                }
+                all.push(hashes);
+            }
+        }
+        Some(all)
+    }
+}
+
+/// Of an integer column, deleted rows included.
+fn bounds(file: &PinnedFile, column: usize) -> Option<(i64, i64)> {
+    let known = file.entry.summary().columns.get(column)?;
+    let integer = |bound: &ScalarValue| match bound.cast_to(&DataType::Int64) {
+        Ok(ScalarValue::Int64(number)) => number,
+        _ => None,
+    };
+    Some((integer(known.min.as_ref()?)?, integer(known.max.as_ref()?)?))
+}
+
 /// Of the indexes that a join's keys can be looked up in, the one with the most columns, and then with the fewest keys.
-fn choose<'a>(indexes: &'a [Vec<String>], predicates: &Predicates, table: &TableSchema) -> Result<OrReason<Asked<'a>>> {
+fn choose<'a>(
+    indexes: &'a [Vec<String>],
+    predicates: &'a Predicates,
+    files: &[PinnedFile],
+    table: &TableSchema,
+) -> Result<OrReason<Search<'a>>> {
     let mut reason = "no_key_pinned";
     let mut usable = Vec::new();
     for columns in indexes {
         let Some(definition) = Definition::of(columns, table) else { continue };
         for hint in &predicates.index_keys {
-            match hashes(&definition, hint, &predicates.exact, table)? {
-                Some(Ok(hashes)) => usable.push(Asked { columns, definition: definition.clone(), hashes }),
+            match hashes(&definition, hint, &predicates.exact, (files, table))? {
+                Some(Ok(hashes)) => {
+                    let mut distinct: Vec<u64> = hashes.iter().flatten().copied().collect();
+                    distinct.sort_unstable();
+                    distinct.dedup();
+                    let asked = Asked { columns, definition: definition.clone(), hashes: distinct };
+                    usable.push(Search { asked, hint, hashes });
+                }
                 Some(Err(why)) => reason = why,
                 None => {}
             }
         }
     }
-    let best = usable.into_iter().min_by_key(|asked| (std::cmp::Reverse(asked.columns.len()), asked.hashes.len()));
-    Ok(best.ok_or(reason))
+    let rank = |search: &Search<'_>| (std::cmp::Reverse(search.asked.columns.len()), search.asked.hashes.len());
+    Ok(usable.into_iter().min_by_key(rank).ok_or(reason))
 }
 
-/// Sorted hashes of each key combined with the values that `conditions` leave the index's other columns. `None` if the hint
-/// is not for this index.
+/// The hash of each key combined with the values that `conditions` leave the index's other columns. `None` if the hint is not
+/// for this index.
 fn hashes(
     definition: &Definition,
     hint: &IndexKeysHint,
     conditions: &[Arc<dyn PhysicalExpr>],
-    table: &TableSchema,
-) -> Result<Option<OrReason<Vec<u64>>>> {
+    (files, table): (&[PinnedFile], &TableSchema),
+) -> Result<Option<OrReason<Vec<Option<u64>>>>> {
     if hint.columns.is_empty() || !hint.columns.iter().all(|column| definition.columns.contains(column)) {
         return Ok(None);
     }
@@ -156,7 +179,7 @@ fn hashes(
         return Ok(None);
     }
     let total = constants.iter().fold(rows, |total, values| total.saturating_mul(values.len()));
-    if total == 0 || total > MAX_KEYS {
+    if total == 0 || total > MAX_JOIN_KEYS || (total > MAX_KEYS && !hint.is_cheaper_than_scan(files, table)) {
         return Ok(Some(if total == 0 { Ok(Vec::new()) } else { Err("too_many_keys") }));
     }
     let hasher = Hasher::new(definition.columns.iter().map(|&column| table.logical.field(column).data_type()))?;
@@ -177,10 +200,7 @@ fn hashes(
         let picked = UInt64Array::from_iter_values((0..total).map(|number| (number / step % values.len()) as u64));
         columns.push(take(&values, &picked, None).map_err(cannot_combine)?);
     }
-    let mut hashes: Vec<u64> = hasher.hash(&columns)?.into_iter().flatten().collect();
-    hashes.sort_unstable();
-    hashes.dedup();
-    Ok(Some(Ok(hashes)))
+    Ok(Some(Ok(hasher.hash(&columns)?)))
 }
 
 fn cannot_combine(source: ArrowError) -> Error {

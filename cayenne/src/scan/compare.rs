@@ -90,7 +90,7 @@ pub fn rows_only_in(
     read(pin, files, &ScanRequest { streams: 1, ..request.clone() })
 }
 
-fn read(
+pub(super) fn read(
     pin: &PinnedVersion,
     files: Vec<PinnedFile>,
     request: &ScanRequest,

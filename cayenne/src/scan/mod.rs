@@ -5,10 +5,10 @@
 //!
 //! * [`blocks`]: the plan node, which reads and filters encoded columns;
 //! * [`by_key`] and [`by_index`]: the key index and secondary indexes say which rows can match;
-//! * [`by_join`]: secondary indexes say it for the keys of a join;
+//! * [`by_join`] and [`by_join_key`]: they say it for the keys of a join, which come in a [`key_hint`];
 //! * [`prune`]: files whose statistics exclude every row are dropped before anything is opened;
 //! * [`split`]: the rest is cut into streams of about equal row counts;
-//! * [`compare`]: whether two versions give the same rows;
+//! * [`compare`]: whether two versions give the same rows; [`changes`]: the rows by which they differ;
 //! * [`convert`]: which predicates are quick and cannot fail;
 //! * [`join_keys`]: leaves out rows that have no partner in a join;
 //! * [`mixed`]: partitions that store the same columns under different names;
@@ -22,11 +22,14 @@
 pub(crate) mod blocks;
 pub(crate) mod by_index;
 pub(crate) mod by_join;
+pub(crate) mod by_join_key;
 pub(crate) mod by_key;
+pub(crate) mod changes;
 pub(crate) mod compare;
 pub(crate) mod convert;
 mod facts;
 pub(crate) mod join_keys;
+pub(crate) mod key_hint;
 mod memory;
 pub(crate) mod mixed;
 pub(crate) mod prune;
@@ -46,7 +49,8 @@ use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::ExecutionPlan;
 use uuid::Uuid;
 
-use self::by_join::{IndexKeysHint, narrow};
+use self::by_join::narrow;
+use self::key_hint::IndexKeysHint;
 use crate::error::{Error, Result};
 use crate::partition::pin::PinnedVersion;
 use crate::schema::TableSchema;

@@ -3,6 +3,8 @@
 //!
 //! Kept in memory only: no write that is not sealed outlives the process, and the files of a sealed one are not rewritten.
 
+pub(crate) mod lineage;
+
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -21,7 +23,7 @@ const MOST_STEPS: usize = 128;
 #[derive(Debug, Default)]
 pub(crate) struct MovedRows(HashMap<Uuid, Moved>);
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Moved {
     /// Rows of the file, and those that were deleted and left behind.
     rows: u64,

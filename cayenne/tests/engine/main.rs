@@ -5,6 +5,7 @@ mod alter;
 mod any_type;
 mod balance;
 mod block_scan;
+mod changes;
 mod cold;
 mod columns;
 mod compaction;
