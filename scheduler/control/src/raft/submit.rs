@@ -108,6 +108,7 @@ async fn submit(node: &RaftNode, command: AnyCommand) -> Result<AnyOutcome> {
         AnyCommand::Added(crate::state::AddedCommand::Departures(_)) => (Need::None, false),
         AnyCommand::Added(crate::state::AddedCommand::Locks(_)) => (Need::None, false),
         AnyCommand::Added(crate::state::AddedCommand::RecordCheckpoints { .. }) => (Need::None, false),
+        AnyCommand::Added(crate::state::AddedCommand::SetInputIndexes { .. }) => (Need::None, false),
         AnyCommand::Added(crate::state::AddedCommand::Counter(change)) => {
             (if change.needs_catalog(&node.state()) { Need::BestEffort } else { Need::None }, false)
         }

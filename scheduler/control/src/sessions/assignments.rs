@@ -7,7 +7,7 @@ use ancho_core::{
     ids::{ExecutorId, PartitionId, TableId},
     schema::to_ipc,
     spec::acceleration::{CHANGES_MODE, SNAPSHOT_MODE},
-    table_options::STREAMING_COMPACTION,
+    table_options::{INDEXES, STREAMING_COMPACTION, index_list},
 };
 use ancho_proto::v1;
 use bytes::Bytes;
@@ -56,7 +56,7 @@ pub fn partition_source(state: &ClusterState, id: PartitionId) -> Result<Partiti
     }
     let journal = stored(state, table, partition, false).filter(|stored| stored.journaled);
     let journal = journal.map(|journal| (journal.location, journal.folder));
-    Ok(PartitionSource { table: table.id, params: params_json(table), epoch: partition.epoch, owners, journal })
+    Ok(PartitionSource { table: table.id, params: params_json(table, &state.indexes_of(table)), epoch: partition.epoch, owners, journal })
 }
 
 /// What is the same in the assignments of all partitions of a table.
@@ -68,14 +68,14 @@ pub(super) fn assigned_table(state: &ClusterState, table: &Table) -> v1::Assigne
         table_id: table.id.0,
         table: name.shown(),
         schema: Bytes::from(to_ipc(&table.schema.0)),
-        params: params_json(table),
+        params: params_json(table, &state.indexes_of(table)),
         primary_key: table.primary_key.clone(),
         schema_version: table.schema_version,
     }
 }
 
 /// Whether [`assigned_table`] differs, without building it.
-pub(super) fn is_redefined(before: &Table, after: &Table) -> bool {
+pub(super) fn is_redefined((former, before): (&ClusterState, &Table), (state, after): (&ClusterState, &Table)) -> bool {
     (before.schema_version, before.params_version) != (after.schema_version, after.params_version)
         || Writes::of(before) != Writes::of(after)
         || before.dataset.is_some() != after.dataset.is_some()
@@ -83,6 +83,7 @@ pub(super) fn is_redefined(before: &Table, after: &Table) -> bool {
         || before.primary_key != after.primary_key
         || before.params != after.params
         || before.schema != after.schema
+        || state.view_indexes.differ(&former.view_indexes, after.id)
 }
 
 /// An assignment with these commits, and without what [`assigned_table`] has.
@@ -251,10 +252,13 @@ impl Writes {
     }
 }
 
-fn params_json(table: &Table) -> String {
+fn params_json(table: &Table, indexes: &[Vec<String>]) -> String {
     let mut params: serde_json::Map<String, serde_json::Value> =
         table.params.iter().map(|(name, value)| (name.clone(), value.clone().into())).collect();
     params.remove(crate::state::CONSTRAINTS);
+    if indexes != table.declared_indexes() {
+        params.insert(INDEXES.to_owned(), index_list(indexes).into());
+    }
     let defaults: &[(&str, &str)] = match Writes::of(table) {
         // Nothing piles up between two loads. An age that is asked for needs the interval, though.
         Writes::Replace if !params.contains_key(COMPACTION_AGE) => &[(COMPACTION_INTERVAL, "0")],
@@ -340,7 +344,7 @@ mod tests {
 
         let mut keyed =
             Table { primary_key: vec!["k".into()], ..after.tables.values().next().unwrap().as_ref().clone() };
-        let by_key = |table: &Table| params_json(table).contains(r#""cayenne_deletion_mode":"key""#);
+        let by_key = |table: &Table| params_json(table, &[]).contains(r#""cayenne_deletion_mode":"key""#);
         assert!(by_key(&keyed), "it is partitioned");
         keyed.partition_spec.expressions.clear();
         assert!(!by_key(&keyed), "the engine decides by its size");
@@ -353,7 +357,7 @@ mod tests {
         for (mode, interval) in [("full", Some("0")), ("append", None), ("changes", Some("10000"))] {
             let dataset = serde_json::json!({"definition": "", "from": "", "refresh_mode": mode});
             keyed.dataset = Some(serde_json::from_value(dataset).unwrap());
-            let params: serde_json::Value = serde_json::from_str(&params_json(&keyed)).unwrap();
+            let params: serde_json::Value = serde_json::from_str(&params_json(&keyed, &[])).unwrap();
             assert_eq!(params[COMPACTION_INTERVAL].as_str(), interval, "{mode}");
             assert_eq!(by_key(&keyed), mode == "changes", "{mode}");
             for trigger in ["cayenne_compaction_trigger_files", "cayenne_compaction_trigger_protected_snapshots"] {

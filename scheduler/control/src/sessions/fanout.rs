@@ -102,7 +102,7 @@ fn changed_partitions<'a>(former: &'a ClusterState, state: &'a ClusterState) -> 
     let mut found = Vec::new();
     for table in tables {
         let (before, after) = table.before.zip(table.after)?;
-        if is_redefined(before, after) || outline_differs(before, after) {
+        if is_redefined((former, before.as_ref()), (state, after.as_ref())) || outline_differs(before, after) {
             return None;
         }
         for (id, before, after) in table.partitions() {

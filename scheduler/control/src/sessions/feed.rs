@@ -210,7 +210,7 @@ impl Feed {
             if let Some((before, after)) = change.before.zip(change.after)
                 && self.tables.contains_key(&change.id)
             {
-                if is_redefined(before, after) {
+                if is_redefined((former, before.as_ref()), (state, after.as_ref())) {
                     self.tables.insert(change.id, false);
                     found.extend(self.told_of(change.id));
                 }

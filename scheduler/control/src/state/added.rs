@@ -32,6 +32,11 @@ pub enum AddedCommand {
     Access(Vec<super::roles::AccessChange>),
     Locks(super::locks::LockChange),
     Policies(Box<super::policies::PolicyChange>),
+    /// Replaces the indexes that an incremental view needs in its inputs.
+    SetInputIndexes {
+        view: TableId,
+        indexes: Vec<super::InputIndex>,
+    },
     #[cfg(test)]
     Probe(super::tests::added::Probe),
 }

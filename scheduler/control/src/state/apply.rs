@@ -88,6 +88,10 @@ impl ClusterState {
                 super::AddedCommand::Counter(change) => self.change_counter(*change).map(AnyOutcome::from),
                 super::AddedCommand::Enums(change) => self.change_enum(*change).map(AnyOutcome::from),
                 super::AddedCommand::Locks(change) => Ok(self.change_locks(change, now_ms)),
+                super::AddedCommand::SetInputIndexes { view, indexes } => {
+                    self.set_input_indexes(view, indexes);
+                    Ok(Outcome::Done.into())
+                }
                 #[cfg(test)]
                 super::AddedCommand::Probe(probe) => probe.apply(self),
             },

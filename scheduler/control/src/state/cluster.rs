@@ -104,6 +104,8 @@ pub struct ClusterState {
     /// The cold tier's options of dropped tables, until their objects are deleted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) dropped_cold_tiers: BTreeMap<TableId, BTreeMap<String, String>>,
+    #[serde(default, skip_serializing_if = "super::view_indexes::ViewIndexes::is_empty")]
+    pub(crate) view_indexes: super::view_indexes::ViewIndexes,
     /// Only in the states that a transaction sees.
     #[serde(skip)]
     pub(crate) drafts: BTreeMap<TableId, Arc<super::drafts::Draft>>,

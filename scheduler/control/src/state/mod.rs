@@ -85,6 +85,7 @@ mod transactions;
 pub mod undo;
 mod users;
 mod version;
+mod view_indexes;
 mod views;
 #[doc(hidden)]
 pub mod workload_classes;
@@ -108,6 +109,8 @@ pub use access::Access;
 pub use access::AccessVersion;
 #[doc(hidden)]
 pub use added::{AddedCommand, AddedOutcome};
+#[doc(hidden)]
+pub use view_indexes::InputIndex;
 pub use alter::{Alteration, fixed_difference};
 #[doc(hidden)]
 pub use any::{AnyCommand, AnyOutcome, AnyRequest, AnyResponse, AnyWrapper};

@@ -569,6 +569,7 @@ impl ClusterState {
             self.forget_comments(id);
             self.forget_foreign_keys(id);
             self.remove_outbox(id);
+            self.set_input_indexes(id, Vec::new());
             self.positions.remove(&id);
         }
     }

@@ -66,6 +66,7 @@ impl AnyCommand {
                 | super::AddedCommand::Policies(_)
                 | super::AddedCommand::ExpireSnapshots { .. }
                 | super::AddedCommand::RecordCheckpoints { .. }
+                | super::AddedCommand::SetInputIndexes { .. }
                 | super::AddedCommand::Functions(_) => ClusterVersion::V4,
                 #[cfg(test)]
                 super::AddedCommand::Probe(ref probe) => probe.since,
