@@ -289,6 +289,7 @@ fn routes(
     running.host.serve_disk_cache(&calls, compute.clone());
     running.ingest.serve_differences(&calls);
     running.host.serve_row_changes(&calls, compute.clone());
+    running.host.serve_change_counts(&calls, compute.clone());
     running.host.serve_reorders(&calls, compute.clone());
     running.host.serve_aggregates(&calls, compute.clone());
     serve_room(&calls, data_dir.path().to_path_buf(), resources.disk_reserve());

@@ -82,7 +82,12 @@ pub(crate) fn narrow(
 
 /// The files, or rows of them, that may have the keys. `None` as soon as there are more than `budget` candidate rows.
 /// `by_file` has the hashes that are left for each file.
-pub(super) fn look_up(files: &[PinnedFile], asked: &Asked<'_>, by_file: Option<&[Vec<u64>]>, budget: u64) -> Option<(Vec<PinnedFile>, LookupFacts)> {
+pub(super) fn look_up(
+    files: &[PinnedFile],
+    asked: &Asked<'_>,
+    by_file: Option<&[Vec<u64>]>,
+    budget: u64,
+) -> Option<(Vec<PinnedFile>, LookupFacts)> {
     let mut facts = LookupFacts { index: Some(name(asked.columns)), ..LookupFacts::default() };
     if let Some(first) = files.first() {
         first.pin.inner().lookup.count_probe(&asked.definition.text);

@@ -26,7 +26,7 @@ async fn history(partition: &Partition, random: &mut StdRng, knows_moves: bool) 
         let from = random.random_range(0..ROWS + 50);
         if step % 2 == 0 {
             delete(partition, |id| id % 500 == from % 500).await;
-            touched += 13;
+            touched += 20;
         } else {
             put(partition, WriteMode::Append, &[numbers(from, from + 20)]).await;
             touched += 40;
@@ -44,8 +44,10 @@ async fn history(partition: &Partition, random: &mut StdRng, knows_moves: bool) 
 }
 
 fn net(weighted: impl Iterator<Item = (i64, i64)>) -> BTreeMap<i64, i64> {
-    let mut weights = BTreeMap::new();
-    weighted.for_each(|(id, weight)| *weights.entry(id).or_default() += weight);
+    let mut weights = BTreeMap::<i64, i64>::new();
+    for (id, weight) in weighted {
+        *weights.entry(id).or_default() += weight;
+    }
     weights.retain(|_, weight| *weight != 0);
     weights
 }

@@ -29,6 +29,7 @@
 //! * `upload` – snapshots go to the object store; `journal`: and so do writes and checkpoints
 //! * `verify` – what is stored is read again
 //! * `scrub` – the same in the background, with repairs
+//! * `change_scan` – the change between two versions
 //! * `index_metrics` – look-ups and coverage of secondary indexes
 //! * `usage` – bytes on disk by kind
 //! * `sweep` – what is left behind goes: unassigned partitions, superseded versions
@@ -36,6 +37,7 @@ mod adopt;
 mod aggregates;
 pub mod assigned;
 pub mod assignment;
+mod change_scan;
 mod cold;
 mod columns;
 mod damage;

@@ -1,24 +1,30 @@
 //! Scans of partitions held here, as plans over pinned versions.
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 
 use ancho_common::{
     alter::uncommitted,
     error::{Error, Result},
     ids::PartitionId,
+    partition::hash,
     plan::{
         budget::SharedPool,
-        host::{LocalAggregate, LocalScan, ScanHost, StoredScan, TopRows},
+        change_scan::WeightedRows,
+        host::{LocalAggregate, LocalScan, ScanBuckets, ScanHost, StoredScan, TopRows},
         join_filters::{IndexLookup, ScanFilter},
         stable_scan::cache::SmallTableCache,
     },
 };
 use ancho_macros::async_trait;
-use arrow::datatypes::{Schema, SchemaRef};
-use cayenne::{PinnedVersion, ScanRequest, index_keys_hint, join_key_hint};
+use arrow::{
+    array::ArrayRef,
+    compute::cast,
+    datatypes::{Schema, SchemaRef},
+};
+use cayenne::{PinnedVersion, ScanRequest, index_keys_hint, join_key_hint, routed_keys_hint};
 use datafusion::{
     error::DataFusionError,
     execution::{SendableRecordBatchStream, TaskContext},
-    physical_expr::expressions::Column,
+    physical_expr::{PhysicalExpr, expressions::Column},
     physical_plan::{ExecutionPlan, empty::EmptyExec, union::UnionExec},
 };
 
@@ -49,7 +55,24 @@ impl ScanHost for PartitionHost {
         lookups: Vec<IndexLookup>,
         cached: bool,
     ) -> Result<Arc<dyn ExecutionPlan>> {
+        self.scan_routed(request, filters, lookups, None, cached).await
+    }
+
+    async fn scan_changes(&self, request: LocalScan, since: Vec<u64>) -> Result<WeightedRows> {
+        self.read_changes(request, since).await
+    }
+
+    async fn scan_routed(
+        &self,
+        request: LocalScan,
+        filters: Vec<ScanFilter>,
+        lookups: Vec<IndexLookup>,
+        buckets: Option<Arc<ScanBuckets>>,
+        cached: bool,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
         let pins = self.pins_of_scan(&request).await?;
+        let buckets = buckets.filter(|_| !lookups.is_empty());
+        let routes = buckets.map(|buckets| Arc::new(KeyRoutes { buckets, pins: pins.clone() }));
         let wanted = WantedColumns::of(&request);
         let scan = self.storage_request(&request, &wanted);
         let versions: Vec<PinnedVersion> = pins.iter().map(|(_, pin)| pin.clone()).collect();
@@ -58,7 +81,8 @@ impl ScanHost for PartitionHost {
         let plan = |pins: &[PinnedVersion], scan: &ScanRequest, stream: Option<usize>| {
             let scan = with_filters(&request, scan, &filters, stream);
             let lookups = lookups.iter().filter(|lookup| lookup.stream.is_none() || lookup.stream == stream);
-            with_lookups(&request.table, pins, scan, lookups.cloned().collect(), &scanned, cached, max_used)
+            let lookups = (lookups.cloned().collect(), routes.clone());
+            with_lookups(&request.table, pins, scan, lookups, &scanned, cached, max_used)
         };
         let rows = match &request.stream_of {
             None => plan(&versions, &scan, None),
@@ -91,7 +115,7 @@ impl ScanHost for PartitionHost {
         &self,
         mut request: StoredScan,
         journal: Option<ancho_proto::v1::PartitionSnapshot>,
-        predicates: Vec<Arc<dyn datafusion::physical_expr::PhysicalExpr>>,
+        predicates: Vec<Arc<dyn PhysicalExpr>>,
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
         let mut entries = Vec::new();
@@ -164,12 +188,40 @@ fn with_filters(request: &LocalScan, scan: &ScanRequest, filters: &[ScanFilter],
     ScanRequest { predicates: hints.chain(scan.predicates.iter().cloned()).collect(), ..scan.clone() }
 }
 
+/// The partitions of a scan, and their buckets.
+struct KeyRoutes {
+    buckets: Arc<ScanBuckets>,
+    pins: Vec<(PartitionId, PinnedVersion)>,
+}
+
+impl KeyRoutes {
+    /// A hint by which each partition gets only the keys of its bucket; `None` if the keys lack the bucket column.
+    fn hint(&self, columns: &[usize], keys: &[ArrayRef]) -> Option<Arc<dyn PhysicalExpr>> {
+        let layout = self.buckets.as_ref();
+        let values = keys.get(columns.iter().position(|column| *column == layout.column)?)?;
+        // An integer has another hash than the equal decimal.
+        let values = cast(values, self.pins.first()?.1.schema().fields().get(layout.column)?.data_type()).ok()?;
+        let of_keys = hash::buckets(layout.hash_version, &values, layout.buckets).ok()?;
+        let mut by_bucket: HashMap<u32, Vec<u32>> = HashMap::new();
+        for (bucket, number) in of_keys.values().iter().zip(0_u32..) {
+            by_bucket.entry(bucket.unsigned_abs()).or_default().push(number);
+        }
+        let mut routes: Vec<(&PinnedVersion, Arc<[u32]>)> = Vec::new();
+        for (partition, pin) in &self.pins {
+            if let Some(bucket) = layout.of_partitions.get(partition) {
+                routes.push((pin, Arc::from(by_bucket.get(bucket).map(Vec::as_slice).unwrap_or_default())));
+            }
+        }
+        Some(routed_keys_hint(columns.to_vec(), keys.to_vec(), routes))
+    }
+}
+
 /// As [`one_plan`]. With look-ups it is made when it is first polled, with the keys that are published by then.
 fn with_lookups(
     table: &str,
     pins: &[PinnedVersion],
     mut scan: ScanRequest,
-    lookups: Vec<IndexLookup>,
+    (lookups, routes): (Vec<IndexLookup>, Option<Arc<KeyRoutes>>),
     schema: &SchemaRef,
     cached: bool,
     max_used: usize,
@@ -179,7 +231,12 @@ fn with_lookups(
     }
     let (table, pins, scanned, streams) = (table.to_owned(), pins.to_vec(), Arc::clone(schema), scan.streams);
     Ok(Arc::new(DeferredScanExec::new(Arc::clone(schema), streams, move || {
-        let hint = |lookup: IndexLookup| Some(index_keys_hint(lookup.columns, lookup.keys.get()?.clone()));
+        let hint = |lookup: IndexLookup| {
+            let keys = lookup.keys.get()?;
+            let routed =
+                routes.as_ref().zip(keys.as_ref()).and_then(|(routes, keys)| routes.hint(&lookup.columns, keys));
+            Some(routed.unwrap_or_else(|| index_keys_hint(lookup.columns.clone(), keys.clone())))
+        };
         scan.predicates.extend(lookups.into_iter().filter_map(hint));
         one_plan(&table, &pins, &scan, &scanned, cached, max_used)
     })))

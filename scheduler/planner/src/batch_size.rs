@@ -188,8 +188,8 @@ fn rows_if_narrow(scan: &CayenneScanExec, state: &ClusterState) -> Option<u64> {
         }
         rows = rows.saturating_add(partition.rows);
     }
-    // A maintained aggregate returns groups, which are few.
-    Some(if scan.aggregate().is_some() { 0 } else { rows })
+    // The groups of a maintained aggregate are few, and so are changed rows.
+    Some(if scan.aggregate().is_some() || scan.changes().is_some() { 0 } else { rows })
 }
 
 #[cfg(test)]

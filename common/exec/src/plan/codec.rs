@@ -28,13 +28,14 @@ use prost::Message;
 
 use super::{
     aggregate_scan::AggregateScan,
+    change_scan::ChangeScan,
     changes::{KeyRule, WriteForm},
     csv::WholeCsvSource,
     exchange::{ReceiveExec, SendExec, only_input},
     file_scan::FileScanExec,
     file_write::FileWriteExec,
     group_top_n::GroupTopNExec,
-    host::{ScanHost, ScanPartition},
+    host::{ScanBuckets, ScanHost, ScanPartition},
     join_filters::JoinKeysExec,
     pace::{Pace, PacedExec},
     row_checks::RowChecks,
@@ -148,7 +149,8 @@ impl AnchoCodec {
             streams: to_usize(&[node.streams])?[0],
             bucketed: node.by_bucket.then(|| to_usize(&node.hash_columns)).transpose()?,
         };
-        CayenneScanExec::from_parts(TableId(node.table_id), node.table, schema, parts, self.host.clone())
+        let scan = CayenneScanExec::from_parts(TableId(node.table_id), node.table, schema, parts, self.host.clone())?;
+        ScanExtras::decode(bytes).map_err(malformed)?.add_to(scan)
     }
 }
 
@@ -213,7 +215,56 @@ fn encode_scan(scan: &CayenneScanExec, converter: &dyn PhysicalProtoConverterExt
         stream_of: parts.stream_of.unwrap_or_default().iter().map(|s| *s as u64).collect(),
         hash_columns: parts.bucketed.unwrap_or_default().iter().map(|c| *c as u64).collect(),
     };
-    Ok(node.encode_to_vec())
+    Ok([node.encode_to_vec(), ScanExtras::of(scan, &parts.partitions).encode_to_vec()].concat())
+}
+
+/// Further fields of [`v1::ScanNode`], whose released struct cannot grow.
+#[derive(Clone, PartialEq, prost::Message)]
+struct ScanExtras {
+    #[prost(bool, tag = "120")]
+    is_change: bool,
+    /// Pairs of a partition and its older version.
+    #[prost(uint64, repeated, tag = "121")]
+    since: Vec<u64>,
+    #[prost(uint64, repeated, tag = "122")]
+    netted_columns: Vec<u64>,
+    /// Empty, or the bucket column, the number of buckets and the version of the hash.
+    #[prost(uint64, repeated, tag = "123")]
+    layout: Vec<u64>,
+    /// Pairs of a partition and its bucket.
+    #[prost(uint64, repeated, tag = "124")]
+    buckets: Vec<u64>,
+}
+
+impl ScanExtras {
+    fn of(scan: &CayenneScanExec, partitions: &[ScanPartition]) -> Self {
+        let mut extras = Self::default();
+        if let Some(changes) = scan.changes() {
+            let since = |p: &ScanPartition| Some([p.partition.0, *changes.since.get(&p.partition)?]);
+            extras.is_change = true;
+            extras.since = partitions.iter().filter_map(since).flatten().collect();
+            extras.netted_columns = changes.columns.iter().map(|column| *column as u64).collect();
+        }
+        if let Some(known) = scan.scan_buckets() {
+            extras.layout = vec![known.column as u64, u64::from(known.buckets), u64::from(known.hash_version)];
+            extras.buckets = known.of_partitions.iter().flat_map(|(id, bucket)| [id.0, u64::from(*bucket)]).collect();
+        }
+        extras
+    }
+
+    fn add_to(self, scan: CayenneScanExec) -> Result<CayenneScanExec> {
+        if self.is_change {
+            let since = self.since.chunks_exact(2).map(|pair| (PartitionId(pair[0]), pair[1])).collect();
+            return Ok(scan.with_changes(ChangeScan { since, columns: to_usize(&self.netted_columns)? }));
+        }
+        let [column, buckets, hash_version] = self.layout[..] else { return Ok(scan) };
+        Ok(scan.with_scan_buckets(ScanBuckets {
+            column: column as usize,
+            buckets: buckets as u32,
+            hash_version: hash_version as u32,
+            of_partitions: self.buckets.chunks_exact(2).map(|pair| (PartitionId(pair[0]), pair[1] as u32)).collect(),
+        }))
+    }
 }
 
 fn encode_snapshot(scan: &SnapshotScanExec) -> Result<Vec<u8>> {

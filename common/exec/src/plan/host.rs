@@ -1,5 +1,5 @@
 //! What an executor offers to the scans that reach it.
-use std::{fmt::Debug, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 
 use ancho_core::{
     error::{Error, Result},
@@ -16,6 +16,7 @@ use datafusion::{
 };
 
 use super::{
+    change_scan::WeightedRows,
     join_filters::{IndexLookup, ScanFilter},
     snapshot_scan::SnapshotPart,
     stable_scan::cache::SmallTableCache,
@@ -72,6 +73,18 @@ pub struct TopRows {
     pub rows: usize,
 }
 
+/// Where the keys of a join can be among the partitions of a [`LocalScan`].
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct ScanBuckets {
+    /// The bucket column, by its index in the table.
+    pub column: usize,
+    pub buckets: u32,
+    pub hash_version: u32,
+    /// The bucket of each partition that has one.
+    pub of_partitions: BTreeMap<PartitionId, u32>,
+}
+
 /// The maintained aggregate that is wanted of the rows of a [`LocalScan`].
 #[derive(Debug, Clone)]
 pub struct LocalAggregate {
@@ -126,6 +139,31 @@ pub trait ScanHost: Debug + Send + Sync {
         _cached: bool,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         self.scan(request).await
+    }
+
+    /// As [`scan_filtered`](Self::scan_filtered), but each key is looked up only in the partitions of its bucket.
+    ///
+    /// # Errors
+    /// Those of `scan`.
+    #[doc(hidden)]
+    async fn scan_routed(
+        &self,
+        request: LocalScan,
+        filters: Vec<ScanFilter>,
+        lookups: Vec<IndexLookup>,
+        _buckets: Option<Arc<ScanBuckets>>,
+        cached: bool,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        self.scan_filtered(request, filters, lookups, cached).await
+    }
+
+    /// The change of the scan's rows since these versions, one for each of its partitions, netted by value in each.
+    ///
+    /// # Errors
+    /// Those of `scan`, also for the older versions.
+    #[doc(hidden)]
+    async fn scan_changes(&self, request: LocalScan, _since: Vec<u64>) -> Result<WeightedRows> {
+        Err(Error::unsupported(format!("table {}: this host reads no changes", request.table)))
     }
 
     /// As [`scan`](Self::scan), but other rows than those of `top` may be left out.

@@ -2,6 +2,7 @@
 //!
 //! * [`scan`] – the leaf of every query: partitions pinned to their owners
 //! * [`aggregate_scan`] – makes that leaf return the states of a maintained aggregate; [`aggregate_call`] reads them without a plan
+//! * [`change_scan`] – makes it return the change between two versions
 //! * [`split_scan`] – the node of the snapshot, stable, file and source scans
 //! * [`snapshot_scan`] – the leaf of what reads a snapshot in an object store
 //! * [`stable_scan`] – the leaf of what executors with another plan key read, and that of cached small tables
@@ -39,6 +40,8 @@ pub mod bucket_route;
 #[doc(hidden)]
 pub mod budget;
 pub mod calls;
+#[doc(hidden)]
+pub mod change_scan;
 pub mod changes;
 pub mod channels;
 pub mod codec;

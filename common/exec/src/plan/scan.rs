@@ -52,7 +52,8 @@ use parking_lot::Mutex;
 
 use super::{
     aggregate_scan::{AggregateScan, Candidate, RollUp},
-    host::{HostExtension, LocalAggregate, LocalScan, ScanHost, ScanPartition, TopRows},
+    change_scan::{ChangeScan, WEIGHT, without_weight},
+    host::{HostExtension, LocalAggregate, LocalScan, ScanBuckets, ScanHost, ScanPartition, TopRows},
     join_filters::{IndexLookup, ScanFilter},
     local_plan::LocalPlan,
     pacing::pace,
@@ -149,6 +150,10 @@ pub struct CayenneScanExec {
     roll_ups: Arc<[RollUp]>,
     /// If set, the source's schema is that of the aggregate's states.
     aggregate: Option<Arc<AggregateScan>>,
+    /// If set, the source's schema ends in the weight.
+    changes: Option<Arc<ChangeScan>>,
+    /// Of a variant's partitions.
+    buckets: Option<Arc<ScanBuckets>>,
 }
 
 /// The fields that travel; see [`CayenneScanExec::encode_parts`].
@@ -234,6 +239,8 @@ impl CayenneScanExec {
             candidates: Arc::default(),
             roll_ups: Arc::default(),
             aggregate: None,
+            changes: None,
+            buckets: None,
         })
     }
 
@@ -312,6 +319,28 @@ impl CayenneScanExec {
     #[must_use]
     pub fn aggregate(&self) -> Option<&Arc<AggregateScan>> {
         self.aggregate.as_ref()
+    }
+
+    /// The same scan, returning the change since older versions. Its source must have the weight, and no layout.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_changes(self, changes: ChangeScan) -> Self {
+        Self { changes: Some(Arc::new(changes)), limit: None, ..self }
+    }
+
+    /// Set if it returns a change instead of the rows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn changes(&self) -> Option<&ChangeScan> {
+        self.changes.as_deref()
+    }
+
+    pub(super) fn with_scan_buckets(self, buckets: ScanBuckets) -> Self {
+        Self { buckets: Some(Arc::new(buckets)), ..self }
+    }
+
+    pub(super) fn scan_buckets(&self) -> Option<&ScanBuckets> {
+        self.buckets.as_deref()
     }
 
     /// What travels of a variant; `None` if this is not one.
@@ -469,8 +498,15 @@ impl CayenneScanExec {
         };
         let stream_of = self.bucketed.as_ref().map(|_| mine.iter().map(|p| self.stream_of(p)).collect());
         let partitions = mine.iter().map(|p| p.scan).collect();
+        let buckets = self.source.layout.as_ref().map(|layout| ScanBuckets {
+            column: layout.column,
+            buckets: layout.buckets,
+            hash_version: layout.hash_version,
+            of_partitions: mine.iter().filter_map(|p| Some((p.scan.partition, p.bucket?))).collect(),
+        });
         Ok(Self {
             variant: Some(Variant { slot, partitions, stream_of }),
+            buckets: buckets.map(Arc::new),
             metrics: ExecutionPlanMetricsSet::new(),
             local: Arc::default(),
             ended: Arc::default(),
@@ -496,7 +532,7 @@ impl CayenneScanExec {
 
     /// The table's column behind an output column, if a join may filter on it.
     pub(super) fn filterable_column(&self, output: usize) -> Option<usize> {
-        let column = *self.projection.get(output).filter(|_| self.aggregate.is_none())?;
+        let column = *self.projection.get(output).filter(|_| self.aggregate.is_none() && self.changes.is_none())?;
         (self.limit.is_none() && column < row_ids::own_columns(&self.source.schema)).then_some(column)
     }
 
@@ -529,6 +565,36 @@ impl CayenneScanExec {
         let own = row_ids::own_columns(&self.source.schema);
         let hidden = |c: &Column| self.projection.get(c.index()).is_none_or(|column| *column >= own);
         own < self.source.schema.fields().len() && collect_columns(predicate).iter().any(hidden)
+    }
+
+    /// Whether a condition is about the weight of a change.
+    fn reads_weight(&self, predicate: &Arc<dyn PhysicalExpr>) -> bool {
+        let is_weight = |c: &Column| self.schema().fields().get(c.index()).is_none_or(|field| field.name() == WEIGHT);
+        self.changes.is_some() && collect_columns(predicate).iter().any(is_weight)
+    }
+
+    /// One stream of a scan of changes. The streams take the partitions in turn.
+    fn read_changes(
+        &self,
+        changes: &Arc<ChangeScan>,
+        host: Arc<dyn ScanHost>,
+        mut request: LocalScan,
+        stream: usize,
+    ) -> Result<SendableRecordBatchStream> {
+        request.partitions = request.partitions.into_iter().skip(stream).step_by(self.streams).collect();
+        (request.schema, request.projection) = (without_weight(&request.schema), Some(changes.columns.clone()));
+        let since = request.partitions.iter().map(|read| changes.since.get(&read.partition).copied());
+        let since = since.collect::<Option<Vec<u64>>>().ok_or_else(|| {
+            Error::internal(format!("the changes of table {} lack the older version of a partition", request.table))
+        })?;
+        let (opener, table) = (Arc::clone(&host), self.source.table.clone());
+        let opened =
+            async move { opener.scan_changes(for_storage(request), since).await.map_err(DataFusionError::from) };
+        let (changes, projection, schema) = (Arc::clone(changes), self.projection.clone(), self.schema());
+        let rows = futures::stream::once(opened)
+            .try_flatten()
+            .map(move |rows| changes.project(rows.map_err(|error| host.failure(&table, error))?, &projection, &schema));
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows)))
     }
 
     fn host(&self, context: &TaskContext) -> Result<Arc<dyn ScanHost>> {
@@ -630,6 +696,9 @@ impl DisplayAs for CayenneScanExec {
         if let Some(limit) = self.limit {
             write!(f, ", limit={limit}")?;
         }
+        if self.changes.is_some() {
+            write!(f, ", changes")?;
+        }
         if self.bucketed.is_some() {
             write!(f, ", by_bucket")?;
         }
@@ -682,7 +751,10 @@ impl ExecutionPlan for CayenneScanExec {
         }
         let figures = Figures::of_source(&self.metrics, stream);
         let request = self.request(variant, &context);
-        let local = self.local.cell(&context);
+        if let Some(changes) = &self.changes {
+            return Ok(counted(self.read_changes(changes, host, request, stream)?, figures));
+        }
+        let (local, buckets) = (self.local.cell(&context), self.buckets.clone());
         let filters = self.join_filters.lock().clone();
         let lookups = self.index_lookups.lock().clone();
         let is_on = |name| context.session_config().get_extension::<Switches>().is_none_or(|on| on.is_on(name));
@@ -699,7 +771,7 @@ impl ExecutionPlan for CayenneScanExec {
                     // No join filters a scan through a limit.
                     let plan = match top {
                         Some(top) => opener.scan_top(request, top).await,
-                        None => opener.scan_filtered(request, filters, lookups, cached).await,
+                        None => opener.scan_routed(request, filters, lookups, buckets, cached).await,
                     };
                     // Slow predicates are in a filter of this plan.
                     let plan = pace(plan?)?;
@@ -780,6 +852,7 @@ impl ExecutionPlan for CayenneScanExec {
             // when a row has been read.
             if datafusion::physical_expr_common::physical_expr::is_volatile(&filter.filter)
                 || self.names_rows(&filter.filter)
+                || self.reads_weight(&filter.filter)
                 || self.aggregate.is_some()
             {
                 answers.push(PushedDown::No);

@@ -215,3 +215,43 @@ fn random_changes_never_make_an_index_join_differ() {
         cluster.stop().await
     });
 }
+
+mod full {
+    use super::*;
+
+    /// The twin `plain` has no key. Both are large enough for more than 2,048 keys.
+    #[test]
+    fn a_primary_key_serves_joins_also_in_former_versions() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let cluster = ClusterBuilder::default().executors(2).streams(2).start().await?;
+            let client = cluster.client()?;
+            for (table, key) in [("indexed", " PRIMARY KEY"), ("plain", "")] {
+                let sql = format!("CREATE TABLE {table} (t TEXT{key}, n BIGINT) PARTITION BY (bucket(4, t))");
+                client.update(&sql).await?;
+            }
+            client.update("CREATE TABLE s (t TEXT, n BIGINT)").await?;
+            client.update("INSERT INTO s SELECT 'key ' || value * 33, value FROM range(2500)").await?;
+            client.update("INSERT INTO s VALUES (NULL, -1)").await?;
+            on_both(&client, "INSERT INTO BIG SELECT 'key ' || value, value FROM range(80000)").await?;
+            on_both(&client, "DELETE FROM BIG WHERE n % 330 = 0").await?;
+            on_both(&client, "INSERT INTO BIG VALUES ('key 0', -5), ('key 330', -6)").await?;
+            for table in ["BIG", "BIG FOR VERSION AS OF 1", "BIG FOR VERSION AS OF 2"] {
+                for join in [
+                    "s JOIN TABLE b ON s.t = b.t",
+                    "(SELECT * FROM s WHERE n < 50) s LEFT JOIN TABLE b ON s.t = b.t",
+                    "(SELECT * FROM s WHERE n BETWEEN 0 AND 50) s JOIN TABLE b ON s.t IS NOT DISTINCT FROM b.t",
+                ] {
+                    let sql = format!("SELECT s.n, b.n FROM {}", join.replace("TABLE", table));
+                    ensure!(same_rows(&client, "", &sql).await? > 40, "{sql}");
+                    let plan = plan(&client, "", &sql).await?;
+                    let (found, unread) =
+                        (metric_in(&plan, SCAN, "candidate_rows")?, metric_in(&plan, SCAN, "uncovered_files")?);
+                    // Compaction may have replaced the files of a former version.
+                    ensure!((1..3000).contains(&found) && (unread == 0 || table != "BIG"), "{sql}\n{plan}");
+                }
+            }
+            cluster.stop().await
+        });
+    }
+}

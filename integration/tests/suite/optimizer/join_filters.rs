@@ -18,9 +18,10 @@ const TABLES: [&str; 4] = [
      FROM generate_series(1, 200)",
 ];
 
-const FILTERED: [(&str, &str); 7] = [
+const FILTERED: [(&str, &str); 8] = [
     ("bitmap", "dim m JOIN fact f ON m.d = f.d"),
     ("Bloom filter", "dim m JOIN fact f ON m.far = f.far"),
+    ("NULLs would match", "dim m JOIN fact f ON m.d IS NOT DISTINCT FROM f.d"),
     ("dates", "dim m JOIN fact f ON m.day = f.day"),
     ("semi join", "fact WHERE d IN (SELECT d FROM dim)"),
     ("stacked joins", "dim m JOIN fact f ON m.d = f.d JOIN dim n ON n.k = f.k"),
@@ -28,10 +29,9 @@ const FILTERED: [(&str, &str); 7] = [
     ("below an aggregate", "dim m LEFT JOIN (SELECT k, sum(v) AS v FROM fact GROUP BY k) f ON m.k = f.k"),
 ];
 
-const UNFILTERED: [&str; 6] = [
+const UNFILTERED: [&str; 5] = [
     "dim m RIGHT JOIN fact f ON m.d = f.d",
     "dim m FULL JOIN fact f ON m.k = f.k",
-    "dim m JOIN fact f ON m.d IS NOT DISTINCT FROM f.d",
     "fact WHERE d NOT IN (SELECT d FROM dim)",
     "dim m LEFT JOIN (SELECT k, sum(v) / sum(far) AS v FROM fact GROUP BY k) f ON m.k = f.k",
     "dim m LEFT JOIN (SELECT k, CAST(min(CAST(v AS TEXT)) AS INT) AS v FROM fact GROUP BY k) f ON m.k = f.k",
@@ -66,6 +66,10 @@ fn join_keys_filter_the_probe_scan() {
         let sql = "SELECT count(*), sum(v) FROM dim m JOIN fact f ON m.d = f.d";
         let rows = output_rows(&client, "", sql, SCAN).await?;
         ensure!(rows < 2_500, "{rows} rows of a widened column leave the scans");
+        client.update("INSERT INTO dim (k) VALUES (0)").await?;
+        client.update("INSERT INTO fact (k, v) VALUES (0, -7)").await?;
+        let sql = "SELECT min(v) FROM dim m JOIN fact f ON m.d IS NOT DISTINCT FROM f.d";
+        ensure!(ancho_integration::client::single_integer(&client.query(sql).await?)? == -7, "NULL has no match");
         cluster.stop().await?;
         Ok(())
     });

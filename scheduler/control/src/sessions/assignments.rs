@@ -56,7 +56,13 @@ pub fn partition_source(state: &ClusterState, id: PartitionId) -> Result<Partiti
     }
     let journal = stored(state, table, partition, false).filter(|stored| stored.journaled);
     let journal = journal.map(|journal| (journal.location, journal.folder));
-    Ok(PartitionSource { table: table.id, params: params_json(table, &state.indexes_of(table)), epoch: partition.epoch, owners, journal })
+    Ok(PartitionSource {
+        table: table.id,
+        params: params_json(table, &state.indexes_of(table)),
+        epoch: partition.epoch,
+        owners,
+        journal,
+    })
 }
 
 /// What is the same in the assignments of all partitions of a table.

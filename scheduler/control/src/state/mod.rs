@@ -109,8 +109,6 @@ pub use access::Access;
 pub use access::AccessVersion;
 #[doc(hidden)]
 pub use added::{AddedCommand, AddedOutcome};
-#[doc(hidden)]
-pub use view_indexes::InputIndex;
 pub use alter::{Alteration, fixed_difference};
 #[doc(hidden)]
 pub use any::{AnyCommand, AnyOutcome, AnyRequest, AnyResponse, AnyWrapper};
@@ -174,6 +172,8 @@ pub use shared_map::{MapEntry, OccupiedEntry, SharedMap, VacantEntry};
 pub use snapshots::{Dropped, LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};
 pub use tables::MAX_NAME_BYTES;
 pub use users::{ApiKey, MAX_USER_NAME_BYTES, MAX_USERS, Update, User, UserChange};
+#[doc(hidden)]
+pub use view_indexes::InputIndex;
 pub use views::{DropBehavior, View};
 pub use writes::{KEEP_COMMITS, read_only};
 pub use written::{Written, WrittenRecord};

@@ -236,7 +236,8 @@ impl DatasetTable {
 pub fn stored_table(provider: &dyn TableProvider) -> Option<&Arc<Table>> {
     match provider.downcast_ref::<DatasetTable>() {
         Some(dataset) => Some(&dataset.table),
-        None => provider.downcast_ref::<AnchoTable>().map(AnchoTable::table),
+        None => (provider.downcast_ref::<AnchoTable>().map(AnchoTable::table))
+            .or_else(|| provider.downcast_ref::<super::changes::ChangedRows>().map(super::changes::ChangedRows::table)),
     }
 }
 

@@ -4,6 +4,8 @@ pub mod activity;
 pub mod aggregates;
 mod arrays;
 mod change_streams;
+#[doc(hidden)]
+pub mod changes;
 pub mod clustering;
 mod column_zones;
 mod columns;

@@ -27,6 +27,7 @@ pub(crate) fn observe(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState, count
             if let Some(scan) = leaf.original().downcast_ref::<CayenneScanExec>()
                 && let Some(table) = state.tables.get(&scan.source().table_id)
                 && !table.name.is_temporary()
+                && scan.changes().is_none()
             {
                 count(scan, table, &keys, counts);
             }

@@ -35,8 +35,9 @@ impl CostPhase {
             colocate: super::colocate::is_on(session),
         };
         let topology = session.config().get_extension::<Topology>();
-        let partitioners = topology.map(|topology| topology.partitioners.clone()).unwrap_or_default();
-        let (rules, exchanges) = (rules::cost(session), Exchanges { cluster, partitioners });
+        let (partitioners, state) =
+            topology.map(|topology| (topology.partitioners.clone(), topology.state.clone())).unwrap_or_default();
+        let (rules, exchanges) = (rules::cost(session), Exchanges { cluster, partitioners, state });
         let selects_joins = is_enabled(session, join_selection::NAME);
         Ok((selects_joins || !rules.is_empty()).then_some(Self { rules, exchanges, selects_joins }))
     }

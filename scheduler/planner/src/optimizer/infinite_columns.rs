@@ -5,7 +5,10 @@ use ancho_common::plan::source_scan::provider::SourceProvider;
 use datafusion::datasource::{MemTable, TableProvider};
 
 use super::shared::table::SharedTable;
-use crate::catalog::table::{self, AnchoTable};
+use crate::catalog::{
+    changes::ChangedRows,
+    table::{self, AnchoTable},
+};
 
 /// A finite column keeps the casts and operators that pruning and sources know.
 pub(super) fn may_be_infinite(source: &Arc<dyn TableProvider>, column: usize) -> bool {
@@ -18,6 +21,8 @@ pub(super) fn may_be_infinite(source: &Arc<dyn TableProvider>, column: usize) ->
         return is_nested || source.has_infinite_times();
     }
     source.downcast_ref::<SharedTable>().is_some_and(SharedTable::has_infinite_times)
+        // No bounds enclose removed rows.
+        || source.downcast_ref::<ChangedRows>().is_some()
         // It stands for the rows of any write.
         || source.downcast_ref::<MemTable>().is_some()
 }

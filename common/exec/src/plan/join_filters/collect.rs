@@ -14,7 +14,7 @@ use ancho_core::{
 };
 use ancho_semantics::figures::{Figures, counted};
 use arrow::{
-    array::{ArrayRef, RecordBatch},
+    array::{Array, ArrayRef, RecordBatch},
     datatypes::SchemaRef,
 };
 use datafusion::{
@@ -60,6 +60,8 @@ pub struct JoinKeysExec {
     index_subscriptions: OnceLock<Vec<IndexSubscription>>,
     /// Set if all streams collect together, for the subscriptions of stream 0.
     merged: OnceLock<OnceLock<Arc<Mutex<Collector>>>>,
+    /// Set if NULL is a key too, which no filter or index has.
+    nulls_match: OnceLock<()>,
     /// The published sets, which live as long as the plan.
     memory: OnceLock<Arc<MemoryReservation>>,
     metrics: ExecutionPlanMetricsSet,
@@ -75,6 +77,7 @@ impl JoinKeysExec {
             indexes: Vec::new(),
             index_subscriptions: OnceLock::new(),
             merged: OnceLock::new(),
+            nulls_match: OnceLock::new(),
             memory: OnceLock::new(),
             metrics: ExecutionPlanMetricsSet::new(),
         }
@@ -97,16 +100,22 @@ impl JoinKeysExec {
         self.merged.get_or_init(OnceLock::new);
     }
 
+    /// Call it before any stream is executed.
+    pub(super) fn match_nulls(&self) {
+        self.nulls_match.get_or_init(|| ());
+    }
+
     /// Collects so many streams for the subscriptions of `stream`.
     fn collector(&self, stream: usize, open: usize, context: &TaskContext) -> Arc<Mutex<Collector>> {
         let mut columns: BTreeMap<usize, KeyColumn> = BTreeMap::new();
         for subscription in self.subscriptions.get().into_iter().flatten().filter(|s| s.stream == stream) {
             columns.entry(subscription.column).or_default().filters.push(Arc::clone(&subscription.keys));
         }
-        let pool = context.memory_pool();
+        let (pool, nulls_match) = (context.memory_pool(), self.nulls_match.get().is_some());
         let keys = (!columns.is_empty()).then(|| Keys {
             columns,
             rows: 0,
+            nulls_match,
             // Limited to a fair share, since it can be skipped: the join must not run short for a filter's sake.
             collected: MemoryConsumer::new(format!("JoinKeys[{stream}]")).with_can_spill(true).register(pool),
             published: Arc::clone(
@@ -114,7 +123,7 @@ impl JoinKeysExec {
             ),
         });
         let lookups = self.index_subscriptions.get().into_iter().flatten().filter(|s| s.stream == stream);
-        let distinct = lookups.cloned().map(DistinctKeys::new).collect();
+        let distinct = lookups.map(|lookup| DistinctKeys::new(lookup.clone(), nulls_match)).collect();
         Arc::new(Mutex::new(Collector { open, keys, distinct, settled: CancellationToken::new() }))
     }
 
@@ -232,6 +241,7 @@ struct KeyColumn {
 struct Keys {
     columns: BTreeMap<usize, KeyColumn>,
     rows: usize,
+    nulls_match: bool,
     collected: MemoryReservation,
     published: Arc<MemoryReservation>,
 }
@@ -240,6 +250,9 @@ impl Keys {
     /// `None` if there are too many for a filter, or for the memory pool.
     fn with(mut self, batch: &RecordBatch) -> Option<Self> {
         self.rows += batch.num_rows();
+        if self.nulls_match {
+            self.columns.retain(|index, _| batch.column(*index).logical_null_count() == 0);
+        }
         for (index, column) in &mut self.columns {
             let array = batch.column(*index);
             self.collected.try_grow(array.len() * array.data_type().primitive_width()?).ok()?;

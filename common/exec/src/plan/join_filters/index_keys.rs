@@ -1,4 +1,4 @@
-//! The distinct keys of a small build side, which a scan looks up in a secondary index.
+//! The keys of a small build side, which a scan looks up in its primary key or a secondary index.
 use std::{
     collections::HashSet,
     sync::{Arc, OnceLock},
@@ -6,8 +6,9 @@ use std::{
 
 use ancho_core::{digits::digits, ids::TableId, storable::is_index_type};
 use arrow::{
-    array::{ArrayRef, RecordBatch},
+    array::{Array, ArrayRef, RecordBatch},
     buffer::NullBuffer,
+    compute::concat,
     datatypes::DataType,
     row::{RowConverter, Rows, SortField},
 };
@@ -21,14 +22,18 @@ use serde::{Deserialize, Serialize};
 use super::targets::{self, Target};
 use crate::plan::scan::CayenneScanExec;
 
-/// Most distinct keys that are looked up.
+/// Most distinct keys that are looked up, however many rows have them.
 pub const MAX_INDEX_KEYS: usize = 2048;
 /// Most bytes of them, which are not charged to the memory pool.
 const MAX_BYTES: usize = 1 << 20;
 /// Most rows of a build side that are searched for them.
 const MAX_ROWS: usize = 1 << 20;
+/// Most rows of a build side with more distinct keys. These are passed on as they are, since the scan may well decline them.
+pub const MAX_LOOKUP_ROWS: usize = 1 << 17;
+/// Most bytes of them, which the join holds too.
+const MAX_LOOKUP_BYTES: usize = 32 << 20;
 
-/// A secondary index of a table.
+/// The primary key or a secondary index of a table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableIndex {
     /// Its table.
@@ -125,19 +130,21 @@ pub(super) struct IndexSubscription {
     pub(super) published: Arc<PublishedKeys>,
 }
 
-/// The distinct keys without NULLs of one stream so far.
+/// The keys of one stream so far.
 pub(super) struct DistinctKeys {
     subscription: IndexSubscription,
-    /// `None` before the first batch.
-    encoded: Option<(RowConverter, Rows)>,
-    seen: HashSet<Vec<u8>>,
+    nulls_match: bool,
+    /// `None` once there are too many.
+    few: Option<FewKeys>,
+    /// The keys of each batch; `None` once there are too many.
+    all: Option<Vec<Vec<ArrayRef>>>,
     bytes: usize,
     rows: usize,
 }
 
 impl DistinctKeys {
-    pub(super) fn new(subscription: IndexSubscription) -> Self {
-        Self { subscription, encoded: None, seen: HashSet::new(), bytes: 0, rows: 0 }
+    pub(super) fn new(subscription: IndexSubscription, nulls_match: bool) -> Self {
+        Self { subscription, nulls_match, few: Some(FewKeys::default()), all: Some(Vec::new()), bytes: 0, rows: 0 }
     }
 
     /// False if it has given up, and told the scan so.
@@ -151,9 +158,60 @@ impl DistinctKeys {
 
     /// A key that cannot be computed fails the join itself.
     fn try_add(&mut self, batch: &RecordBatch) -> Option<()> {
-        self.rows += batch.num_rows();
         let evaluate = |key: &Arc<dyn PhysicalExpr>| key.evaluate(batch).ok()?.into_array(batch.num_rows()).ok();
         let keys: Vec<ArrayRef> = self.subscription.keys.iter().map(evaluate).collect::<Option<_>>()?;
+        if self.nulls_match && keys.iter().any(|key| key.logical_null_count() > 0) {
+            return None;
+        }
+        let bytes = |key: &ArrayRef| match key.data_type().primitive_width() {
+            Some(width) => width * key.len(),
+            None => key.get_buffer_memory_size(),
+        };
+        self.rows += batch.num_rows();
+        self.bytes += keys.iter().map(bytes).sum::<usize>();
+        if self.rows > MAX_ROWS || self.few.as_mut().is_some_and(|few| few.add(&keys).is_none()) {
+            self.few = None;
+        }
+        if self.rows > MAX_LOOKUP_ROWS || self.bytes > MAX_LOOKUP_BYTES {
+            self.all = None;
+        }
+        if let Some(all) = &mut self.all {
+            all.push(keys);
+        }
+        (self.few.is_some() || self.all.is_some()).then_some(())
+    }
+
+    /// To be called when the build side has ended. Without a batch there is nothing to publish: the join reads no probe row.
+    pub(super) fn publish(self) {
+        let published = &self.subscription.published;
+        match (self.few, self.all) {
+            (Some(FewKeys { encoded: Some((converter, kept)), .. }), _) => {
+                published.get_or_init(|| converter.convert_rows(kept.iter()).ok());
+            }
+            (None, Some(batches)) => {
+                let column = |number: usize| {
+                    let parts: Vec<&dyn Array> = batches.iter().map(|keys| keys[number].as_ref()).collect();
+                    concat(&parts).ok()
+                };
+                published.get_or_init(|| (0..self.subscription.keys.len()).map(column).collect());
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Distinct keys without NULLs.
+#[derive(Default)]
+struct FewKeys {
+    /// `None` before the first batch.
+    encoded: Option<(RowConverter, Rows)>,
+    seen: HashSet<Vec<u8>>,
+    bytes: usize,
+}
+
+impl FewKeys {
+    /// `None` if there are too many.
+    fn add(&mut self, keys: &[ArrayRef]) -> Option<()> {
         if self.encoded.is_none() {
             let fields = keys.iter().map(|key| SortField::new(key.data_type().clone())).collect();
             let converter = RowConverter::new(fields).ok()?;
@@ -164,7 +222,7 @@ impl DistinctKeys {
         let nulls = keys
             .iter()
             .fold(None, |all: Option<NullBuffer>, key| NullBuffer::union(all.as_ref(), key.logical_nulls().as_ref()));
-        let rows = converter.convert_columns(&keys).ok()?;
+        let rows = converter.convert_columns(keys).ok()?;
         for (at, row) in rows.iter().enumerate() {
             if nulls.as_ref().is_some_and(|nulls| nulls.is_null(at)) || self.seen.contains(row.data()) {
                 continue;
@@ -176,14 +234,7 @@ impl DistinctKeys {
             self.seen.insert(row.data().to_vec());
             kept.push(row);
         }
-        (self.rows <= MAX_ROWS).then_some(())
-    }
-
-    /// To be called when the build side has ended. Without a batch there is nothing to publish: the join reads no probe row.
-    pub(super) fn publish(self) {
-        if let Some((converter, kept)) = self.encoded {
-            self.subscription.published.get_or_init(|| converter.convert_rows(kept.iter()).ok());
-        }
+        Some(())
     }
 }
 
@@ -197,7 +248,8 @@ mod tests {
     fn published(batches: &[Vec<(Option<i64>, &str)>]) -> Option<Vec<ArrayRef>> {
         let keys: Vec<Arc<dyn PhysicalExpr>> = vec![Arc::new(Column::new("a", 0)), Arc::new(Column::new("b", 1))];
         let published = Arc::<PublishedKeys>::default();
-        let mut distinct = DistinctKeys::new(IndexSubscription { stream: 0, keys, published: Arc::clone(&published) });
+        let mut distinct =
+            DistinctKeys::new(IndexSubscription { stream: 0, keys, published: Arc::clone(&published) }, false);
         let fits = batches.iter().all(|rows| {
             let a: ArrayRef = Arc::new(rows.iter().map(|row| row.0).collect::<Int64Array>());
             let b: ArrayRef = Arc::new(StringViewArray::from_iter_values(rows.iter().map(|row| row.1)));
@@ -222,8 +274,9 @@ mod tests {
     fn too_many_or_too_large_keys_are_given_up() {
         let numbered = |count: usize| -> Vec<_> { (0..count as i64).map(|key| (Some(key), "x")).collect() };
         assert_eq!(published(&[numbered(MAX_INDEX_KEYS), numbered(10)]).unwrap()[0].len(), MAX_INDEX_KEYS);
-        assert_eq!(published(&[numbered(MAX_INDEX_KEYS + 1)]), None);
-        let long = "x".repeat(MAX_BYTES);
+        assert_eq!(published(&[numbered(MAX_INDEX_KEYS + 1), numbered(10)]).unwrap()[0].len(), MAX_INDEX_KEYS + 11);
+        assert_eq!(published(&[numbered(MAX_LOOKUP_ROWS + 1)]), None);
+        let long = "x".repeat(MAX_LOOKUP_BYTES);
         assert_eq!(published(&[vec![(Some(1), long.as_str())]]), None);
     }
 

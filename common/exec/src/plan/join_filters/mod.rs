@@ -9,7 +9,8 @@
 //! In any other, the streams of a task collect one set together, and wait for each other at their end. If the build side
 //! ends in a local repartition, they do so below it.
 //!
-//! Where the scanned table has a secondary index, a few keys of any type take the same way, and the scan looks them up.
+//! Where the scanned table has a primary key or a secondary index, keys of any type take the same way, and the scan looks
+//! them up. A join in which NULLs match publishes its keys only if none is NULL.
 mod collect;
 mod dense_keys;
 mod index_keys;
@@ -19,7 +20,10 @@ use std::sync::Arc;
 
 use ancho_core::{key_filter::KeyFilter, tree::Tree};
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult},
+    common::{
+        NullEquality,
+        tree_node::{Transformed, TransformedResult},
+    },
     error::Result,
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties, execution_plan::replace_children_if_necessary, joins::HashJoinExec,
@@ -27,6 +31,8 @@ use datafusion::{
     },
 };
 
+#[doc(hidden)]
+pub use self::index_keys::MAX_LOOKUP_ROWS;
 pub use self::{
     collect::JoinKeysExec,
     index_keys::{IndexLookup, MAX_INDEX_KEYS, PublishedKeys, TableIndex},
@@ -78,6 +84,9 @@ pub(super) fn link(node: &Arc<dyn ExecutionPlan>) {
     if let Some(collector) = build.downcast_ref::<JoinKeysExec>() {
         if !targets::is_per_stream(join) && build.output_partitioning().partition_count() > 1 {
             collector.merge_streams();
+        }
+        if join.null_equality() == NullEquality::NullEqualsNull {
+            collector.match_nulls();
         }
         collector.subscribe_once(|| subscribe(join));
         collector.subscribe_indexes_once(|| subscribe_indexes(join, collector.indexes()));

@@ -8,7 +8,7 @@ use ancho_core::{key_filter::keeps_keys, tree::Tree};
 use ancho_semantics::{dialect::floats, workarounds::barrier::BarrierExec};
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{JoinSide, JoinType, NullEquality, tree_node::TreeNodeRecursion},
+    common::{JoinSide, JoinType, tree_node::TreeNodeRecursion},
     logical_expr::Operator,
     physical_expr::{
         PhysicalExpr, ScalarFunctionExpr,
@@ -112,7 +112,7 @@ pub(super) fn by_position(join: &HashJoinExec, keeps: Keeps) -> Vec<Target<'_>> 
 fn follow(join: &HashJoinExec, keeps: Keeps, build: impl Fn(usize) -> Option<usize>) -> Vec<Target<'_>> {
     use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, RightSemi};
     let ignores_unmatched = matches!(join.join_type(), Inner | Left | LeftSemi | LeftAnti | LeftMark | RightSemi);
-    if !ignores_unmatched || join.null_aware || join.null_equality() != NullEquality::NullEqualsNothing {
+    if !ignores_unmatched || join.null_aware {
         return Vec::new();
     }
     let per_stream = is_per_stream(join);

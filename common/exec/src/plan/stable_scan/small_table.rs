@@ -105,7 +105,8 @@ impl SmallTableExec {
             Some(predicate) => predicate.exists(|part| Ok(!is_infallible(part)))?,
             None => false,
         };
-        if !immutable || has_row_ids || fallible || original.limit().is_some() || original.aggregate().is_some() {
+        let is_derived = original.aggregate().is_some() || original.changes().is_some();
+        if !immutable || has_row_ids || fallible || original.limit().is_some() || is_derived {
             return Ok(None);
         }
         let filtered = predicate.iter().flat_map(collect_columns).map(|column| column.index());

@@ -13,7 +13,11 @@ use super::{
     has_at_most,
     lineage::{Place, names_clash},
 };
-use crate::{catalog::table::scanned_table, statistics::Estimator};
+use crate::{
+    catalog::{changes::ChangedRows, table::scanned_table},
+    scans::reads,
+    statistics::Estimator,
+};
 
 /// The size of the largest subplan that is copied: about three filtered tables.
 const MAX_COPIED_NODES: usize = 16;
@@ -81,7 +85,9 @@ pub(super) fn is_repeatable(plan: &LogicalPlan) -> bool {
             && call.get_type(input.schema().as_ref()).is_ok_and(|result| has_plain_equality(&result))
     };
     let repeats = |node: &LogicalPlan| match node {
-        LogicalPlan::TableScan(scan) => scan.fetch.is_none() && scanned_table(scan).is_some(),
+        LogicalPlan::TableScan(scan) => {
+            scan.fetch.is_none() && (scanned_table(scan).is_some() || reads::<ChangedRows>(scan))
+        }
         LogicalPlan::Aggregate(aggregate) => aggregate.aggr_expr.iter().all(|call| is_exact(call, &aggregate.input)),
         LogicalPlan::Filter(_)
         | LogicalPlan::Projection(_)

@@ -1,4 +1,7 @@
 //! Predicts where the rows of a logical plan will pass through an exchange. Only costs depend on the answer.
+use std::sync::Arc;
+
+use ancho_control::state::ClusterState;
 use datafusion::logical_expr::{Expr, Join, LogicalPlan};
 
 use super::lineage::Place;
@@ -17,6 +20,8 @@ use crate::{
 pub(crate) struct Exchanges {
     pub cluster: Cluster,
     pub partitioners: Partitioners,
+    /// It has the indexes of views.
+    pub state: Arc<ClusterState>,
 }
 
 impl Exchanges {

@@ -4,7 +4,11 @@
 //! shuffle both inputs, so the scan gets a broadcast semi join with a copy of the keys.
 use std::sync::Arc;
 
-use ancho_common::{plan::join_filters::MAX_INDEX_KEYS, table_options::TableOptions, tree::Tree};
+use ancho_common::{
+    plan::join_filters::{MAX_INDEX_KEYS, MAX_LOOKUP_ROWS},
+    tree::Tree,
+};
+use ancho_control::state::ClusterState;
 use datafusion::{
     common::{Column, JoinConstraint, JoinType, NullEquality},
     error::Result,
@@ -21,12 +25,19 @@ use super::{
 };
 use crate::{
     catalog::table::scanned_table,
-    optimizer::cost::{join_plan::JoinPlan, size::largest_input},
+    optimizer::{
+        cost::{join_plan::JoinPlan, size::largest_input},
+        join_filters::usable_indexes,
+        shared::table::SharedTable,
+    },
+    scans::reads,
     statistics::{Estimator, SCAN_KEYS},
 };
 
 /// The indexed table must have this many rows for each one that is copied.
 const ROWS_PER_COPIED: f64 = 32.0;
+/// And this many, if the copy has over [`MAX_INDEX_KEYS`] distinct keys.
+const ROWS_PER_KEY: f64 = 256.0;
 
 /// An equality of a join.
 struct Pair<'a> {
@@ -39,13 +50,10 @@ struct Pair<'a> {
 
 /// The rule. It runs after joins are ordered.
 pub(crate) fn rewrite(plan: LogicalPlan, estimator: &Estimator, exchanges: &Exchanges) -> Result<LogicalPlan> {
-    if !plan.exists(|node| Ok(!indexes(node).is_empty()))? {
+    if !plan.exists(|node| Ok(!indexes(node, &exchanges.state).is_empty()))? {
         return Ok(plan);
     }
-    let is_candidate = |node: &LogicalPlan| {
-        matches!(node, LogicalPlan::Join(join)
-                if !join.on.is_empty() && join.null_equality == NullEquality::NullEqualsNothing)
-    };
+    let is_candidate = |node: &LogicalPlan| matches!(node, LogicalPlan::Join(join) if !join.on.is_empty());
     rewrite_candidates(plan, is_candidate, |node| restrict(node, estimator, exchanges))
 }
 
@@ -57,12 +65,14 @@ fn restrict(node: &LogicalPlan, estimator: &Estimator, exchanges: &Exchanges) ->
             let scan = &first.target.place;
             let of_scan: Vec<&Pair<'_>> = pairs.iter().filter(|pair| pair.target.place.path == scan.path).collect();
             let path: Vec<usize> = [side].into_iter().chain(scan.path.iter().copied()).collect();
-            if !is_indexed(scan.node, &of_scan) || !needs_copy(node, &path, scan, estimator, exchanges) {
+            if !is_indexed(scan.node, &of_scan, &exchanges.state)
+                || !needs_copy(node, &path, scan, estimator, exchanges)
+            {
                 continue;
             }
             let other = if side == 0 { &join.right } else { &join.left };
             if let Some(keys) = few_keys(other, &of_scan, scan.node, estimator)
-                && let Some(semi_join) = semi_join(scan.node, &of_scan, keys)?
+                && let Some(semi_join) = semi_join(scan.node, &of_scan, keys, join.null_equality)?
                 && JoinPlan::of(&semi_join, estimator).is_some_and(|plan| plan.is_broadcast(&exchanges.cluster))
             {
                 return replace(node.clone(), &path, &LogicalPlan::Join(semi_join)).map(Some);
@@ -118,22 +128,22 @@ fn only_column(key: &Expr, input: &LogicalPlan) -> Option<usize> {
     input.schema().maybe_index_of_column(column)
 }
 
-/// The secondary indexes of the table that a node scans.
-fn indexes(node: &LogicalPlan) -> Vec<Vec<String>> {
+/// The indexes of the table that a node scans.
+fn indexes(node: &LogicalPlan, state: &ClusterState) -> Vec<Vec<String>> {
     let LogicalPlan::TableScan(scan) = node else { return Vec::new() };
     let table = scanned_table(scan).filter(|_| scan.fetch.is_none());
-    table.map(|table| TableOptions::parse(&table.params).indexes).unwrap_or_default()
+    table.map(|table| usable_indexes(state, table)).unwrap_or_default()
 }
 
 /// Whether a scan, or the one below a filter, has an index whose columns are keys of the join or else are filtered.
-fn is_indexed(node: &LogicalPlan, pairs: &[&Pair<'_>]) -> bool {
+fn is_indexed(node: &LogicalPlan, pairs: &[&Pair<'_>], state: &ClusterState) -> bool {
     let (scan, filter) = match node {
         LogicalPlan::Filter(filter) => (filter.input.as_ref(), Some(&filter.predicate)),
         other => (other, None),
     };
     let reads = |expr: &Expr, name: &String| expr.column_refs().iter().any(|column| column.name == *name);
     let is_key = |name: &String| pairs.iter().any(|pair| reads(&pair.target.value, name));
-    indexes(scan).iter().any(|columns| {
+    indexes(scan, state).iter().any(|columns| {
         columns.iter().any(is_key)
             && columns.iter().all(|name| is_key(name) || filter.is_some_and(|filter| reads(filter, name)))
     })
@@ -147,9 +157,12 @@ fn few_keys<'a>(
     estimator: &Estimator,
 ) -> Option<Vec<Key<'a>>> {
     // A copy may see rows that join filters keep from the original, so nothing in it may be able to fail.
+    let is_in_plan = |node: &LogicalPlan| match node {
+        LogicalPlan::TableScan(scan) => scan.fetch.is_none() && reads::<SharedTable>(scan),
+        other => matches!(other, LogicalPlan::Values(_)) && is_deterministic(other),
+    };
     let can_be_copied = |node: &LogicalPlan| {
-        (is_copyable(node) || (matches!(node, LogicalPlan::Values(_)) && is_deterministic(node)))
-            && matches!(node.exists(|below| Ok(!cannot_fail(below))), Ok(false))
+        (is_copyable(node) || is_in_plan(node)) && matches!(node.exists(|below| Ok(!cannot_fail(below))), Ok(false))
     };
     let columns = pairs.iter().map(|pair| pair.source_column).collect();
     let place = Place::new(input, columns).descent().find(|place| can_be_copied(place.node))?;
@@ -161,11 +174,12 @@ fn few_keys<'a>(
     let (rows, scanned) = (estimator.rows(place.node), largest_input(scan)?);
     let distinct = keys.iter().map(|key| estimator.distinct(place.node, &key.value)).product::<f64>().min(rows);
     let is_cheap = rows * ROWS_PER_COPIED <= scanned && processed_rows(place.node, estimator) <= scanned;
-    (is_cheap && distinct <= MAX_INDEX_KEYS as f64).then_some(keys)
+    let are_few = distinct <= MAX_INDEX_KEYS as f64 || rows <= (scanned / ROWS_PER_KEY).min(MAX_LOOKUP_ROWS as f64);
+    (is_cheap && are_few).then_some(keys)
 }
 
 /// The rows of `scan` whose keys are in a copy of `keys`, which are all of one node.
-fn semi_join(scan: &LogicalPlan, pairs: &[&Pair<'_>], keys: Vec<Key<'_>>) -> Result<Option<Join>> {
+fn semi_join(scan: &LogicalPlan, pairs: &[&Pair<'_>], keys: Vec<Key<'_>>, nulls: NullEquality) -> Result<Option<Join>> {
     let Some(source) = keys.first().map(|key| Arc::new(key.place.node.clone())) else { return Ok(None) };
     let name = |number: usize| format!("__ancho_index_key_{number}");
     let values = keys.into_iter().enumerate().map(|(number, key)| key.value.alias(name(number))).collect();
@@ -176,6 +190,6 @@ fn semi_join(scan: &LogicalPlan, pairs: &[&Pair<'_>], keys: Vec<Key<'_>>) -> Res
     }
     let copied = |number: usize| Expr::Column(Column::new(Some(SCAN_KEYS), name(number)));
     let on = pairs.iter().enumerate().map(|(number, pair)| (pair.target.value.clone(), copied(number))).collect();
-    let (left, right, nulls) = (Arc::new(scan.clone()), Arc::new(copy), NullEquality::NullEqualsNothing);
+    let (left, right) = (Arc::new(scan.clone()), Arc::new(copy));
     Join::try_new(left, right, on, None, JoinType::LeftSemi, JoinConstraint::On, nulls, false).map(Some)
 }

@@ -8,7 +8,7 @@
 //! * `eager_aggregation` groups an input of a join before the join; `partials` splits and combines the calls.
 //! * `running` aggregates the matches of an inequality by a sort, which `sweep` plans.
 //! * `scan_keys` filters a scan by the keys of a join in another stage; `exchanges` tells where stages end.
-//! * `index_keys` does the same for a few keys and a scan with a secondary index.
+//! * `index_keys` does the same for a few keys and a scan with a primary key or an index.
 //! * `copies` makes the semi joins of `aggregate_keys` and `scan_keys`.
 //! * `lineage` follows columns down a plan, and `expressions` says which expressions may be moved.
 pub(crate) mod aggregate_keys;

@@ -236,7 +236,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
             "A stage over shuffled rows gets tasks, and a query gets streams, by its estimated rows"),
         optional("ancho_join_filters", Distributed(|plan, from| Ok(join_filters::add(plan, from.session)?)),
             "The keys of a join's build side filter the scans on its probe side in the same stage"),
-        optional("ancho_index_joins", Part, "A scan looks those keys up in a secondary index"),
+        optional("ancho_index_joins", Part, "A scan looks those keys up in a primary key or a secondary index"),
         required("ancho_cooperative_yield", Distributed(|plan, _| Ok(pace_calls(plan)?)),
             "Makes long-running operators yield"),
         required("ancho_guard", Distributed(|plan, from| guard::check_in(&plan, from.session.config()).map(|()| plan)),
@@ -292,6 +292,6 @@ fn push_projections(_: bool) -> Rule {
 }
 
 fn order_joins(plan: LogicalPlan, estimator: &Estimator, exchanges: &Exchanges) -> Result<LogicalPlan> {
-    let Exchanges { cluster, partitioners } = exchanges.clone();
+    let Exchanges { cluster, partitioners, .. } = exchanges.clone();
     JoinOrder { cluster, partitioners }.rewrite(plan, estimator)
 }

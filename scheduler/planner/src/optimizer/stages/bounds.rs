@@ -34,7 +34,8 @@ pub(super) fn rewrite(node: &Plan, state: &ClusterState) -> Result<Plan> {
     let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() else {
         return map_children(node, &|child| rewrite(child, state));
     };
-    let scan = leaf.original().downcast_ref::<CayenneScanExec>();
+    // Removed rows are not within the bounds.
+    let scan = leaf.original().downcast_ref::<CayenneScanExec>().filter(|scan| scan.changes().is_none());
     let Some((scan, table)) = scan.and_then(|scan| Some((scan, state.tables.get(&scan.source().table_id)?))) else {
         return Ok(Arc::clone(node));
     };

@@ -1,0 +1,137 @@
+//! Which secondary indexes the inputs of an incremental view need, so that a refresh finds the partners of changed rows
+//! without a scan.
+use std::{collections::BTreeMap, sync::Arc};
+
+use ancho_common::{ids::TableId, tree::Tree, workarounds::logical::unaliased};
+use ancho_control::state::{InputIndex, Table};
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use futures::future::BoxFuture;
+
+use super::{cost::size::largest_input, join_filters::MIN_INDEXED_ROWS};
+use crate::{
+    catalog::table::scanned_table,
+    statistics::{QueryRunner, collect},
+};
+
+/// With fewer distinct keys, one of them matches so many rows that a scan is as fast.
+const MIN_KEYS: f64 = 256.0;
+/// Most scans that one key is traced to.
+const MAX_ORIGINS: usize = 64;
+
+/// Columns of a scan by which a refresh may look rows up.
+struct Candidate<'a> {
+    scan: &'a LogicalPlan,
+    table: &'a Arc<Table>,
+    /// Positions in the scan's output.
+    columns: Vec<usize>,
+}
+
+/// The indexes for a view's optimized `plan`: on its join keys, and on the columns by which groups and window partitions are
+/// `looked_up`. Those that it already `has` stay while the plan uses them, even if their table has shrunk.
+pub fn needed<'a>(
+    attempt: &'a dyn QueryRunner,
+    plan: &'a LogicalPlan,
+    looked_up: &'a [(TableId, Vec<String>)],
+    has: &'a [InputIndex],
+) -> BoxFuture<'a, Vec<InputIndex>> {
+    let (mut needed, mut doubtful) = (Vec::new(), Vec::new());
+    for Candidate { scan, table, columns } in candidates(plan, looked_up) {
+        let mut names: Vec<String> = columns.iter().map(|at| scan.schema().field(*at).name().clone()).collect();
+        names.sort_unstable();
+        names.dedup();
+        let serves = |own: &Vec<String>| !own.is_empty() && own.iter().all(|column| names.contains(column));
+        if serves(&table.primary_key) || table.declared_indexes().iter().any(serves) || !table.can_index(&names) {
+            continue;
+        }
+        let index = InputIndex { table: table.id, columns: names };
+        if has.contains(&index) {
+            needed.push(index);
+        } else if table.rows() >= MIN_INDEXED_ROWS && !table.is_in_memory() {
+            doubtful.push((index, scan, columns));
+        }
+    }
+    Box::pin(async move {
+        if !doubtful.is_empty() {
+            let estimator = collect(attempt, plan).await;
+            for (index, scan, columns) in doubtful {
+                let column = |at: &usize| Expr::Column(scan.schema().qualified_field(*at).into());
+                if columns.iter().map(|at| estimator.distinct(scan, &column(at))).product::<f64>() >= MIN_KEYS {
+                    needed.push(index);
+                }
+            }
+        }
+        needed.sort_unstable();
+        needed.dedup();
+        needed
+    })
+}
+
+fn candidates<'a>(plan: &'a LogicalPlan, looked_up: &[(TableId, Vec<String>)]) -> Vec<Candidate<'a>> {
+    let (mut found, mut open) = (Vec::new(), vec![plan]);
+    while let Some(node) = open.pop() {
+        open.extend(node.inputs());
+        if let LogicalPlan::Join(join) = node {
+            let (left, right): (Vec<&Expr>, Vec<&Expr>) = join.on.iter().map(|(left, right)| (left, right)).unzip();
+            for (input, keys, other) in [(&join.left, left, &join.right), (&join.right, right, &join.left)] {
+                if largest_input(other).is_some_and(|rows| rows >= MIN_KEYS) && reads_table(other) {
+                    found.extend(by_scan(input, &keys));
+                }
+            }
+        } else if let Some(table) = table_of(node) {
+            for (_, names) in looked_up.iter().filter(|(id, names)| *id == table.id && !names.is_empty()) {
+                let columns = names.iter().map(|name| node.schema().index_of_column_by_name(None, name));
+                found.extend(columns.collect::<Option<_>>().map(|columns| Candidate { scan: node, table, columns }));
+            }
+        }
+    }
+    found
+}
+
+fn table_of(node: &LogicalPlan) -> Option<&Arc<Table>> {
+    if let LogicalPlan::TableScan(scan) = node { scanned_table(scan) } else { None }
+}
+
+/// Otherwise its rows never change.
+fn reads_table(plan: &LogicalPlan) -> bool {
+    plan.exists(|node| Ok(table_of(node).is_some())).unwrap_or(false)
+}
+
+/// The keys of one input of a join, grouped by the scans that they come from.
+fn by_scan<'a>(input: &'a LogicalPlan, keys: &[&Expr]) -> Vec<Candidate<'a>> {
+    let mut found: BTreeMap<usize, Candidate<'a>> = BTreeMap::new();
+    let mut open: Vec<(&LogicalPlan, usize)> = keys.iter().filter_map(|key| column_of(input, key)).collect();
+    while found.len() < MAX_ORIGINS
+        && let Some((node, column)) = open.pop()
+    {
+        match table_of(node) {
+            Some(table) => {
+                let empty = Candidate { scan: node, table, columns: Vec::new() };
+                found.entry(std::ptr::from_ref(node).addr()).or_insert(empty).columns.push(column);
+            }
+            None => open.extend(origins(node, column)),
+        }
+    }
+    found.into_values().collect()
+}
+
+/// The column that a key is, under any cast.
+fn column_of<'a>(input: &'a LogicalPlan, key: &Expr) -> Option<(&'a LogicalPlan, usize)> {
+    let key = unaliased(key);
+    let bare = if let Expr::Cast(cast) = key { cast.expr.as_ref() } else { key };
+    Some((input, input.schema().maybe_index_of_column(bare.try_as_col()?)?))
+}
+
+/// The columns of a node's inputs from which one of its own takes its values.
+fn origins(node: &LogicalPlan, column: usize) -> Vec<(&LogicalPlan, usize)> {
+    let by_name = Expr::Column(node.schema().qualified_field(column).into());
+    match node {
+        LogicalPlan::Projection(own) => Vec::from_iter(own.expr.get(column).and_then(|key| column_of(&own.input, key))),
+        LogicalPlan::Aggregate(own) => {
+            Vec::from_iter(own.group_expr.get(column).and_then(|key| column_of(&own.input, key)))
+        }
+        LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
+            node.inputs().into_iter().map(|input| (input, column)).collect()
+        }
+        _ => node.inputs().into_iter().filter_map(|input| column_of(input, &by_name)).collect(),
+    }
+}
