@@ -1,0 +1,176 @@
+//! Incremental refreshes of materialized views: from the changes of the inputs to the rows that the view gains and loses.
+//!
+//! A *change* of a plan is a plan with the same columns and a weight, which says how many copies of the row come or go.
+//!
+//! * `support` – which queries have a change
+//! * `top` – the topmost aggregate or window, whose keys the view stores; `weighted`: aggregates that merge their change
+//! * `rules` – the change of each kind of node; `restrict`: a plan's rows for some keys only
+//! * `edits` – which stored rows go, and which rows come
+//! * `run` – runs the queries of one refresh; everything else is pure
+mod edits;
+mod plans;
+mod restrict;
+mod rules;
+mod run;
+mod support;
+mod top;
+mod weighted;
+
+use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
+
+use ancho_common::{
+    alter::VIEW_HASH,
+    error::Error,
+    release::Release,
+    tree::{PlanTree, Tree},
+};
+use ancho_control::state::Table;
+use arrow::datatypes::{DataType, Field, FieldRef, Schema};
+use datafusion::{
+    common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
+    logical_expr::{Expr, LogicalPlan},
+};
+
+pub use self::run::{Fit, Refresh};
+use self::{
+    plans::{column, columns, hash_of, project, with_input},
+    restrict::Keys,
+    top::Top,
+};
+use crate::{
+    attempt::Attempt,
+    catalog::{
+        changes::input_of,
+        definition::{dataset_schema, stored_schema},
+        time_zone,
+    },
+    distribute::topology::Topology,
+    refusal::PlanResult,
+    scans::for_each_scan,
+};
+
+/// A query whose stored result can be refreshed incrementally, in one attempt.
+#[derive(Debug)]
+pub struct Incremental {
+    /// Without one, the view is a multiset of rows, each found by the hash of its values.
+    top: Option<Top>,
+    /// The names of the visible columns.
+    names: Vec<String>,
+    hidden: Vec<FieldRef>,
+    rows: LogicalPlan,
+    /// The optimized plan whose change a refresh starts from: what the top reads, or else all rows.
+    changing: LogicalPlan,
+    tables: Vec<Arc<Table>>,
+    meaning: String,
+}
+
+impl Incremental {
+    /// Of a bound query, whose result is stored in the columns `visible`.
+    ///
+    /// # Errors
+    /// `Unsupported`, with the reason, if each refresh must run the whole query.
+    pub fn new(attempt: &Attempt, query: &LogicalPlan, visible: &Schema, fit: Fit<'_>) -> PlanResult<Self> {
+        let session = attempt.session();
+        support::check_bound(query)?;
+        support::check_columns(visible)?;
+        let names = Vec::from_iter(visible.fields().iter().map(|field| field.name().clone()));
+        let top = Top::of(query, session)?;
+        let rows = match &top {
+            Some(top) => top.rows(None, &names)?,
+            None => {
+                let values = names.iter().map(|name| column(query, name)).collect::<Result<Vec<Expr>, _>>()?;
+                let hash = hash_of(values.clone());
+                project(query.clone(), [values, vec![hash]].concat())?
+            }
+        };
+        let all = rows.schema().fields();
+        let state = Schema::new(all[names.len()..all.len() - 1].to_vec());
+        let stored = dataset_schema(&stored_schema(&time_zone::stored(&state, session), true), &BTreeMap::new())?;
+        if stored.fields().len() != state.fields().len() {
+            return Err(Error::unsupported("a key of the query has a type that cannot be stored").into());
+        }
+        let hash = Arc::new(Field::new(VIEW_HASH, DataType::Int64, true));
+        let hidden = Vec::from_iter(stored.fields().iter().cloned().chain([hash]));
+        let changing = attempt.optimized(match &top {
+            Some(top) => top.inputs()?,
+            None => fit(rows.clone(), &[visible.fields().to_vec(), hidden.clone()].concat())?,
+        })?;
+        support::check_optimized(&changing)?;
+        let (tables, meaning) = (tables_of(attempt, &changing)?, meaning_of(&rows)?);
+        Ok(Self { top, names, hidden, rows, changing, tables, meaning })
+    }
+
+    /// The columns that the view stores behind its visible ones.
+    #[must_use]
+    pub fn hidden(&self) -> &[FieldRef] {
+        &self.hidden
+    }
+
+    /// The bound plan of a full refresh: the visible and the hidden columns.
+    ///
+    /// # Errors
+    /// It cannot be planned, so the view should do without hidden columns.
+    pub fn rows(&self, attempt: &Attempt) -> PlanResult<LogicalPlan> {
+        attempt.analyzed(self.rows.clone())?;
+        Ok(self.rows.clone())
+    }
+
+    /// The tables that it reads, each once.
+    #[must_use]
+    pub fn tables(&self) -> &[Arc<Table>] {
+        &self.tables
+    }
+
+    /// A text that differs if the same rows of the inputs may give another result, as after a new policy or function.
+    #[must_use]
+    pub fn meaning(&self) -> &str {
+        &self.meaning
+    }
+
+    /// A plan, not to be run, with a join on each key by which refreshes look rows up.
+    ///
+    /// # Errors
+    /// Only what building a plan can raise.
+    pub fn lookups(&self) -> PlanResult<LogicalPlan> {
+        let by_keys = |rows: &LogicalPlan, keys: &[Expr]| Keys::none(rows, keys)?.restrict(rows, keys);
+        let plan = self.changing.clone().transform_up(|node| {
+            let Some((input, keys)) = rules::keyed_input(&node) else { return Ok(Transformed::no(node)) };
+            let input = by_keys(input, &keys)?;
+            with_input(node, input).map(Transformed::yes)
+        });
+        let plan = plan.data()?;
+        Ok(match self.top.as_ref().filter(|top| top.weighted().is_none()) {
+            Some(top) => by_keys(&plan, &columns(&plan)[..top.key_count()])?,
+            None => plan,
+        })
+    }
+}
+
+fn tables_of(attempt: &Attempt, plan: &LogicalPlan) -> PlanResult<Vec<Arc<Table>>> {
+    let topology = attempt.session().config().get_extension::<Topology>();
+    let topology = topology.ok_or_else(|| Error::internal("a view is planned outside a query"))?;
+    let mut tables: Vec<Arc<Table>> = Vec::new();
+    for_each_scan(plan, |scan| tables.extend(input_of(scan).cloned()))?;
+    for table in &tables {
+        if topology.state.tables.get(&table.id).is_none_or(|now| now.version != table.version) {
+            return Err(Error::unsupported(format!("the query reads a former version of {}", table.name)).into());
+        }
+    }
+    tables.sort_by_key(|table| table.id);
+    tables.dedup_by_key(|table| table.id);
+    Ok(tables)
+}
+
+fn meaning_of(rows: &LogicalPlan) -> PlanResult<String> {
+    let mut text = format!("{}\n{}", Release::current().plan_version, rows.display_indent_schema());
+    // A plan shows only the first rows of a list of values.
+    rows.apply_plans(|node| {
+        if let LogicalPlan::Values(list) = node {
+            for value in list.values.iter().flatten() {
+                let _ = write!(text, "\n{value}");
+            }
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(text)
+}

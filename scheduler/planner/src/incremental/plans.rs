@@ -1,0 +1,100 @@
+//! Small builders of plans. They neither coerce types nor resolve names, so they serve bound and optimized plans alike.
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+use ancho_common::{alter::VIEW_HASH, tree::Tree};
+use ancho_semantics::functions::view_state::row_hash;
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Field, Schema},
+};
+use datafusion::{
+    common::{
+        DFSchema, TableReference, internal_datafusion_err,
+        tree_node::{Transformed, TransformedResult},
+    },
+    datasource::provider_as_source,
+    error::Result,
+    logical_expr::{Aggregate, Expr, Filter, LogicalPlan, LogicalPlanBuilder, Projection, Union, lit},
+};
+
+use crate::optimizer::shared::table::SharedTable;
+
+pub(super) fn columns(plan: &LogicalPlan) -> Vec<Expr> {
+    plan.schema().columns().into_iter().map(Expr::Column).collect()
+}
+
+/// The column of this name, whatever its qualifier.
+pub(super) fn column(plan: &LogicalPlan, name: &str) -> Result<Expr> {
+    let found = plan.schema().iter().find(|(_, field)| field.name() == name);
+    found.map(|found| Expr::Column(found.into())).ok_or_else(|| internal_datafusion_err!("a plan has no column {name}"))
+}
+
+pub(super) fn project(input: LogicalPlan, values: Vec<Expr>) -> Result<LogicalPlan> {
+    Projection::try_new(values, Arc::new(input)).map(LogicalPlan::Projection)
+}
+
+pub(super) fn filter(input: LogicalPlan, condition: Expr) -> Result<LogicalPlan> {
+    Filter::try_new(condition, Arc::new(input)).map(LogicalPlan::Filter)
+}
+
+pub(super) fn aggregate(input: LogicalPlan, keys: Vec<Expr>, calls: Vec<Expr>) -> Result<LogicalPlan> {
+    Aggregate::try_new(Arc::new(input), keys, calls).map(LogicalPlan::Aggregate)
+}
+
+/// The values under the names of the columns of `like`.
+pub(super) fn named_like(values: Vec<Expr>, like: &DFSchema) -> Vec<Expr> {
+    let named = values.into_iter().zip(like.columns()).map(|(value, wanted)| {
+        let (table, name) = value.qualified_name();
+        if table == wanted.relation && name == wanted.name {
+            value
+        } else {
+            value.unalias().alias_qualified(wanted.relation, wanted.name)
+        }
+    });
+    named.collect()
+}
+
+/// The rows of all plans, which have the same types, under the names of the first. `None` without any.
+pub(super) fn union(mut plans: Vec<LogicalPlan>) -> Result<Option<LogicalPlan>> {
+    if plans.len() < 2 {
+        return Ok(plans.pop());
+    }
+    let like = Arc::clone(plans[0].schema());
+    // A union drops qualifiers, by which alone two columns may differ.
+    let numbered = plans.into_iter().map(|plan| {
+        let values = columns(&plan).into_iter().enumerate().map(|(at, value)| value.alias(format!("__ancho_{at}")));
+        project(plan, values.collect()).map(Arc::new)
+    });
+    let all = LogicalPlan::Union(Union::try_new_with_loose_types(numbered.collect::<Result<_>>()?)?);
+    let values = named_like(columns(&all), &like);
+    project(all, values).map(Some)
+}
+
+/// A node with one input, over another that has the same columns.
+pub(super) fn with_input(node: LogicalPlan, input: LogicalPlan) -> Result<LogicalPlan> {
+    with_inputs(node, vec![input])
+}
+
+/// The same for any number of inputs.
+pub(super) fn with_inputs(node: LogicalPlan, inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
+    let mut inputs = inputs.into_iter();
+    node.map_children(|own| Ok(Transformed::yes(inputs.next().unwrap_or(own)))).data()
+}
+
+/// The hidden column by which the rows with these values are found.
+pub(super) fn hash_of(values: Vec<Expr>) -> Expr {
+    if values.is_empty() { lit(0_i64) } else { row_hash().call(values) }.alias(VIEW_HASH)
+}
+
+/// A scan of rows that travel with the plan.
+pub(super) fn held(rows: &RecordBatch) -> Result<LogicalPlan> {
+    // Scans are compared by name.
+    static NUMBER: AtomicU64 = AtomicU64::new(0);
+    let name = TableReference::bare(format!("__ancho_held_{}", NUMBER.fetch_add(1, Ordering::Relaxed)));
+    let fields = rows.schema_ref().fields().iter().map(|own| Field::new(own.name(), own.data_type().clone(), true));
+    let table = SharedTable::filled(Arc::new(Schema::new(fields.collect::<Vec<_>>())), vec![rows.clone()]);
+    LogicalPlanBuilder::scan(name, provider_as_source(Arc::new(table)), None)?.build()
+}
