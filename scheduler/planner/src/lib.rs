@@ -2,6 +2,7 @@
 //!
 //! * [`attempt`] – one try at planning and running a query; [`explain`] shows its plan
 //! * [`reuse`] – logical plans that serve many runs of a query
+//! * `incremental` – the change of a materialized view, from the changes of its inputs
 //! * [`lookup`] – plans that read rows by key and need no stages
 //! * [`session`] – the DataFusion session that it runs in
 //! * [`subqueries`], [`recursion`] – what has to run before the rest is planned
@@ -23,6 +24,8 @@ pub mod distribute;
 pub mod explain;
 #[doc(hidden)]
 pub mod file_write;
+#[doc(hidden)]
+pub mod incremental;
 mod internal_queries;
 pub mod lookup;
 pub mod optimizer;

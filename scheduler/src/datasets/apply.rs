@@ -7,6 +7,7 @@ mod document;
 use std::sync::Arc;
 
 use ancho_common::{
+    alter::visible,
     clock::now_ms,
     durability::{self, DURABILITY, Durability},
     error::{Error, Result},
@@ -36,7 +37,7 @@ use super::{
     load::Load,
     mirror::policy_of,
     origin::Origin,
-    pool, queries, retention,
+    pool, queries::{self, refresh::Outcome}, retention,
     selection::Times,
     source::{Source, effective, mismatch, selection},
 };
@@ -129,6 +130,13 @@ impl<'a> Applier<'a> {
         }
         // An apply ends the `refresh_sql` that was set at run time.
         let effective = &if refresh { effective(&state, stated)? } else { stated.clone() };
+        let mut cause = None;
+        if refresh && spec.is_query() {
+            match queries::refresh::incrementally(self.engine, effective).await? {
+                Outcome::Refreshed(rows) => return Ok(done(spec, Change::Refreshed.name(), rows)),
+                Outcome::Declined(reason) => cause = Some(reason),
+            }
+        }
         let origin = match Box::pin(Origin::of(self.engine, effective)).await {
             Ok(origin) => origin,
             Err(error) => {
@@ -146,7 +154,7 @@ impl<'a> Applier<'a> {
             None => Box::pin(Source::open(self.engine, effective, &origin)).await?,
         };
         Box::pin(super::widening::in_place(self, effective, source)).await?;
-        let load = Load::new(self.engine, effective, dataset_of(spec), source, None);
+        let load = Load::new(self.engine, effective, dataset_of(spec), source, None).because(cause.as_deref());
         let (change, rows) = Box::pin(self.change(spec, effective, source, &load, refresh)).await?;
         Box::pin(load.finish(fingerprint.map(|fingerprint| (fingerprint, origin.newest_file())))).await;
         Ok(done(spec, change.name(), rows))
@@ -350,6 +358,7 @@ impl<'a> Applier<'a> {
         let schema = match mismatch(&lost.schema.0, &source.required(&columns, lost)) {
             None => Arc::clone(&lost.schema.0),
             Some(_) if Checkpoint::of(&state, lost).selected != selection(effective) => columns,
+            Some(_) if visible(&lost.schema.0) == visible(&columns) => columns,
             Some(why) => {
                 return Err(Error::invalid(format!(
                     "the columns of the source have changed; apply the dataset again to take them ({why})"
@@ -407,7 +416,7 @@ impl<'a> Applier<'a> {
 
 /// The rows of a table that keeps its columns although its source has others.
 fn blocked(table: &Table, source: &SchemaRef, refresh: bool) -> Result<u64> {
-    let (name, why) = (&table.name, mismatch(&table.schema.0, source).unwrap_or_default());
+    let (name, why) = (&table.name, mismatch(&visible(&table.schema.0), &visible(source)).unwrap_or_default());
     if refresh {
         return Err(Error::invalid(format!(
             "the columns of the source of {name} have changed; apply the dataset again to take them, without \

@@ -4,13 +4,15 @@
 use ancho_common::{
     duration,
     error::{Error, Result},
+    ids::TableId,
     release::ClusterVersion,
     spec::DatasetSpec,
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
-    state::{ClusterState, Command, PositionUpdate, Table},
+    state::{ClusterState, Command, PositionUpdate, RefreshReport, Table},
 };
+use ancho_planner::catalog::changes::TableVersion;
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +31,21 @@ pub(super) struct Checkpoint {
     /// The digest of the versions that a query has read. It commits with the rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) inputs: Option<String>,
+    /// Of a view that can be refreshed incrementally. This and the report need cluster version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) basis: Option<Basis>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) report: Option<RefreshReport>,
+}
+
+/// What the rows of a view were computed from.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Basis {
+    /// A restore may give the position to another table.
+    pub(super) view: TableId,
+    /// The digest of the query's plan.
+    pub(super) meaning: String,
+    pub(super) inputs: Vec<TableVersion>,
 }
 
 /// An append has brought the table up to date with this state of its source.

@@ -18,7 +18,7 @@ use super::{
     apply::loadable,
     cdc,
     checkpoint::{Appended, Checkpoint},
-    queries,
+    queries::{self, plan::Planned, state::{Maintenance, Stored}},
     selection::Selection,
     source::Source,
 };
@@ -39,6 +39,8 @@ pub(super) struct Load<'a> {
     lost: Option<&'a Table>,
     /// The client of a statement that this load is.
     caller: Option<&'a Caller>,
+    /// Why a view is not refreshed incrementally.
+    cause: &'a str,
     written: Mutex<Option<Written>>,
 }
 
@@ -60,7 +62,12 @@ impl<'a> Load<'a> {
         source: &'a Source,
         lost: Option<&'a Table>,
     ) -> Self {
-        Self { engine, spec, dataset, source, lost, caller: None, written: Mutex::new(None) }
+        let cause = if lost.is_some() { "a partition of the view was lost" } else { "the view was created or replaced" };
+        Self { engine, spec, dataset, source, lost, caller: None, cause, written: Mutex::new(None) }
+    }
+
+    pub(super) fn because(self, cause: Option<&'a str>) -> Self {
+        Self { cause: cause.unwrap_or(self.cause), ..self }
     }
 
     pub(super) fn asked_by(self, caller: &'a Caller) -> Self {
@@ -102,13 +109,16 @@ impl<'a> Load<'a> {
         let table = loadable(state, table)?;
         let (mut query, mut positions) = (None, Vec::new());
         if self.spec.is_query() {
-            let now = Source::of_query(reader, state, &attempt, self.spec, &self.source.progress).await?;
-            if now.query_columns != self.source.query_columns {
+            let planned = queries::plan::plan(reader, state, &attempt, self.spec).await?;
+            if Some(&planned.columns) != self.source.query_columns.as_ref() {
                 return Err(Error::conflict("the columns of its query changed meanwhile; try again").into());
             }
-            let inputs = Some(queries::graph::versions(state, self.spec));
-            let checkpoint =
-                Checkpoint { selected: super::source::selection(self.spec), inputs, ..Checkpoint::default() };
+            let maintenance = Maintenance::of(state, &attempt, self.spec, &planned)?;
+            let Stored { rows, basis, report } =
+                maintenance.stored((reader, &attempt), (state, table.as_ref()), &planned.query, self.cause)?;
+            let now = Source::of_query(&attempt, self.spec, Planned { query: rows, ..planned }, &self.source.progress)?;
+            let (selected, inputs) = (super::source::selection(self.spec), Some(queries::graph::versions(state, self.spec)));
+            let checkpoint = Checkpoint { selected, inputs, basis, report, ..Checkpoint::default() };
             (query, positions) = (Some(now), vec![checkpoint.update(state, &table)?]);
         }
         let selection = Selection::new(attempt.session(), self.spec, query.as_ref().unwrap_or(self.source), &table)?;
@@ -175,7 +185,7 @@ impl<'a> Load<'a> {
             selected: self.spec.refresh().sql.and_then(|sql| sql.columns),
             appended,
             sequence,
-            inputs: None,
+            ..Checkpoint::default()
         };
         if !self.spec.is_query()
             && let Err(error) = checkpoint.store(self.engine.node(), &state, table).await

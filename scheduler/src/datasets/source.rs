@@ -18,14 +18,14 @@ use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_planner::{attempt::Attempt, catalog::loads::LoadProgress, options::PlanOptions};
 use ancho_sources::table::SourceTableRef;
 use arrow::datatypes::{Schema, SchemaRef};
-use datafusion::{catalog::TableProvider, execution::SessionState};
+use datafusion::{catalog::TableProvider, datasource::ViewTable, execution::SessionState};
 
 pub(super) use self::columns::{mismatch, selection};
 use self::{
     columns::{check_mapping, selected},
     files::{directory_columns, open_files, row_count},
 };
-use super::{cdc, checkpoint::Checkpoint, column_types, origin::Origin, queries, retention};
+use super::{cdc, checkpoint::Checkpoint, column_types, origin::Origin, queries::{self, plan::Planned, state::Maintenance}, retention};
 use crate::context::StatementContext;
 
 /// What one load reads. The load is listed in `system.loads` for as long as this exists.
@@ -48,6 +48,8 @@ pub(super) struct Source {
     directory_columns: Vec<String>,
     /// The columns of a query, as a table stores them.
     pub(super) query_columns: Option<SchemaRef>,
+    /// Of a query. It adds hidden columns to those.
+    maintenance: Option<Maintenance>,
 }
 
 impl Source {
@@ -63,7 +65,9 @@ impl Source {
                 let (reader, progress) =
                     (&queries::plan::reader(engine, spec), &engine.loads().begin(spec.name.clone()));
                 let opened = reader.attempts(|state, attempt| async move {
-                    Ok(Self::of_query(reader, &state, &attempt, spec, progress).await?)
+                    let planned = queries::plan::plan(reader, &state, &attempt, spec).await?;
+                    let maintenance = Some(Maintenance::of(&state, &attempt, spec, &planned)?);
+                    Ok(Self { maintenance, ..Self::of_query(&attempt, spec, planned, progress)? })
                 });
                 return Box::pin(opened).await;
             }
@@ -104,15 +108,9 @@ impl Source {
     }
 
     /// The query of a dataset. Its rows can be read only in this attempt.
-    pub(super) async fn of_query(
-        reader: &StatementContext,
-        state: &ClusterState,
-        attempt: &Attempt,
-        spec: &DatasetSpec,
-        progress: &LoadProgress,
-    ) -> Result<Self> {
-        let queries::plan::Planned { rows, columns } = queries::plan::plan(reader, state, attempt, spec).await?;
-        let source = Self::new(rows, selected(spec, &columns, &[])?, progress.clone());
+    pub(super) fn of_query(attempt: &Attempt, spec: &DatasetSpec, planned: Planned, progress: &LoadProgress) -> Result<Self> {
+        let Planned { query, columns } = planned;
+        let source = Self::new(Arc::new(ViewTable::new(query, None)), selected(spec, &columns, &[])?, progress.clone());
         Self { query_columns: Some(columns), ..source }.filtered(attempt.session(), spec)
     }
 
@@ -146,6 +144,7 @@ impl Source {
             selected,
             directory_columns: Vec::new(),
             query_columns: None,
+            maintenance: None,
         }
     }
 
@@ -172,8 +171,8 @@ impl Source {
             let indices: Vec<usize> = selected.iter().filter_map(|name| own.index_of(name).ok()).collect();
             own = Arc::new(own.project(&indices)?);
         }
-        if self.query_columns.is_some() {
-            return Ok(own);
+        if let Some(maintenance) = &self.maintenance {
+            return Ok(maintenance.columns(spec, own, former.map(Arc::as_ref)));
         }
         column_types::stored(spec, &own)
     }

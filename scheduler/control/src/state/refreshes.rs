@@ -33,6 +33,35 @@ pub(crate) struct Refreshes {
     datasets: BTreeMap<String, Arc<RefreshState>>,
     /// When each scheduler that started lately first reached a majority.
     joined_ms: BTreeMap<u64, u64>,
+    /// Of the attempts in each dataset's history that have one. Empty below cluster version 4.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    reports: BTreeMap<String, Arc<BTreeMap<Uuid, RefreshReport>>>,
+}
+
+/// How a query was refreshed. It commits with the rows, as the field `report` of the table's source position.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RefreshReport {
+    /// Why the whole query ran; `None` if the refresh was incremental.
+    pub reason: Option<String>,
+    pub rows_changed: Option<u64>,
+    pub rows_read: Option<u64>,
+    /// By table, if the query can be refreshed incrementally.
+    pub input_versions: Option<BTreeMap<String, u64>>,
+}
+
+impl RefreshReport {
+    /// Its name in `system.refreshes`.
+    #[must_use]
+    pub fn mode(&self) -> &'static str {
+        if self.reason.is_some() { "full" } else { "incremental" }
+    }
+
+    #[must_use]
+    pub fn versions_as_json(&self) -> Option<String> {
+        serde_json::to_string(self.input_versions.as_ref()?).ok()
+    }
 }
 
 /// What is known of the refreshes of one dataset. Times are milliseconds since the epoch.
@@ -234,6 +263,7 @@ impl Refreshes {
 
     pub(super) fn forget(&mut self, dataset: &str) {
         self.datasets.remove(dataset);
+        self.reports.remove(dataset);
     }
 
     fn of(&mut self, dataset: &str) -> &mut RefreshState {
@@ -364,7 +394,43 @@ impl ClusterState {
         run.is_some_and(|run| run.attempt.id == id && self.definition_of(dataset) == Some(run.definition.as_str()))
     }
 
+    /// How an attempt in the history refreshed a query.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refresh_report(&self, dataset: &str, attempt: Uuid) -> Option<&RefreshReport> {
+        self.refreshes.reports.get(dataset)?.get(&attempt)
+    }
+
     pub(super) fn step_refresh(&mut self, dataset: &str, step: RefreshStep, now_ms: u64) -> Applied {
+        let before = self.refresh_state(dataset).and_then(RefreshState::latest);
+        let outcome = self.take_refresh_step(dataset, step, now_ms)?;
+        if self.cluster_version() >= ClusterVersion::V4 {
+            self.keep_report(dataset, before);
+        }
+        Ok(outcome)
+    }
+
+    /// Gives the report of the last commit to the latest attempt, if that came after `before` and succeeded.
+    fn keep_report(&mut self, dataset: &str, before: Option<Uuid>) -> Option<()> {
+        #[derive(Deserialize)]
+        struct Position {
+            report: RefreshReport,
+        }
+        let known = Arc::clone(self.refreshes.datasets.get(dataset)?);
+        let is_new = |last: &&RefreshRecord| Some(last.attempt.id) != before && matches!(last.end, RefreshEnd::Succeeded { .. });
+        let id = known.history.back().filter(is_new)?.attempt.id;
+        let token = self.position(self.table(&TableName::of_dataset(dataset))?.id)?;
+        let Position { mut report } = serde_json::from_str(token).ok()?;
+        if let Some(reason) = &mut report.reason {
+            reason.truncate(reason.floor_char_boundary(MAX_MESSAGE_BYTES));
+        }
+        let reports = Arc::make_mut(self.refreshes.reports.entry(dataset.to_owned()).or_default());
+        reports.retain(|id, _| known.history.iter().any(|record| record.attempt.id == *id));
+        reports.insert(id, report);
+        Some(())
+    }
+
+    fn take_refresh_step(&mut self, dataset: &str, step: RefreshStep, now_ms: u64) -> Applied {
         let Some(definition) = self.definition_of(dataset).map(str::to_owned) else {
             return Err(Error::not_found(format!("dataset {dataset} does not exist")));
         };

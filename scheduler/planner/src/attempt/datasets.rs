@@ -67,7 +67,7 @@ fn filtered(rows: LogicalPlanBuilder, filters: impl IntoIterator<Item = Expr>) -
 }
 
 fn stored(dataset: &DatasetTable) -> Arc<dyn TableProvider> {
-    Arc::new(AnchoTable::new(Arc::clone(&dataset.table)))
+    Arc::new(AnchoTable::for_clients(Arc::clone(&dataset.table)))
 }
 
 fn reading(scan: &TableScan, provider: Arc<dyn TableProvider>) -> LogicalPlan {

@@ -1,4 +1,5 @@
 //! One try at planning and running a query, on one view of the cluster.
+mod analyzed;
 mod datasets;
 #[doc(hidden)]
 pub mod divisible;

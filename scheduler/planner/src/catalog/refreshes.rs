@@ -2,7 +2,7 @@
 use ancho_common::{clock::now_ms, spec::DatasetSpec};
 use ancho_control::{
     refresh::{self, Declared, Policy},
-    state::{Access, ClusterState, RefreshEnd, TableName, Trigger},
+    state::{Access, ClusterState, Privilege, RefreshEnd, RefreshReport, TableName, Trigger},
 };
 
 use super::{
@@ -18,11 +18,12 @@ struct Row<'a> {
     start_ms: u64,
     end_ms: Option<u64>,
     end: Option<&'a RefreshEnd>,
+    report: Option<&'a RefreshReport>,
 }
 
 /// The columns of the table, with their names.
 pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
-    let all: Vec<Row<'_>> = refresh::datasets(state).into_iter().flat_map(rows).collect();
+    let all: Vec<Row<'_>> = refresh::datasets(state).into_iter().flat_map(|declared| rows(state, declared)).collect();
     let loaded = numbers(&all, |row| match row.end {
         Some(RefreshEnd::Succeeded { rows, .. }) if !state.hides_part(access, &TableName::of_dataset(row.dataset)) => {
             *rows
@@ -36,6 +37,16 @@ pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
         _ => None,
     });
     let failures: Vec<Option<(&str, &str)>> = failures.collect();
+    let reasons = all.iter().map(|row| {
+        Some(shown_cause((state, access), &TableName::of_dataset(row.dataset), row.report?.reason.as_deref()?))
+    });
+    let reasons: Vec<Option<&str>> = reasons.collect();
+    // These tell of the inputs.
+    let details = all.iter().map(|row| {
+        let name = TableName::of_dataset(row.dataset);
+        row.report.filter(|_| access.holds(Privilege::Select, &name) && !state.hides_part(access, &name))
+    });
+    let details: Vec<Option<&RefreshReport>> = details.collect();
     vec![
         ("table_name", texts(&all, |row| row.dataset)),
         ("status", texts(&all, |row| row.status)),
@@ -46,10 +57,15 @@ pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
         ("rows", loaded),
         ("error_code", optional_texts(&failures, |failure| failure.map(|(code, _)| code))),
         ("error_message", optional_texts(&failures, |failure| failure.map(|(_, message)| message))),
+        ("mode", optional_texts(&all, |row| row.report.map(RefreshReport::mode))),
+        ("reason", optional_texts(&reasons, |reason| *reason)),
+        ("rows_changed", numbers(&details, |report| report.and_then(|report| report.rows_changed))),
+        ("rows_read", numbers(&details, |report| report.and_then(|report| report.rows_read))),
+        ("input_versions", optional_texts(&details, |report| report.and_then(RefreshReport::versions_as_json))),
     ]
 }
 
-fn rows(declared: Declared<'_>) -> Vec<Row<'_>> {
+fn rows<'a>(state: &'a ClusterState, declared: Declared<'a>) -> Vec<Row<'a>> {
     let dataset = declared.name;
     let open = |status, trigger, attempt, start_ms| Row {
         dataset,
@@ -59,12 +75,14 @@ fn rows(declared: Declared<'_>) -> Vec<Row<'_>> {
         start_ms,
         end_ms: None,
         end: None,
+        report: None,
     };
     let history = declared.refreshes.into_iter().flat_map(|known| &known.history);
     let mut rows: Vec<Row<'_>> = history
         .map(|record| Row {
             end_ms: Some(record.ended_ms),
             end: Some(&record.end),
+            report: state.refresh_report(dataset, record.attempt.id),
             ..open(record.end.as_str(), record.attempt.trigger, record.attempt.number, record.started_ms)
         })
         .collect();

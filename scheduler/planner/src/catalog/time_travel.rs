@@ -19,11 +19,11 @@ use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
     catalog::{Session, TableFunctionArgs, TableFunctionImpl},
     common::{ScalarValue, TableReference},
-    datasource::TableProvider,
+    datasource::{TableProvider, ViewTable, provider_as_source},
     error::Result as DfResult,
     execution::SessionState,
     logical_expr::{
-        Expr, LogicalPlan,
+        Expr, LogicalPlan, LogicalPlanBuilder,
         sqlparser::ast::{ObjectNamePart, TableFactor, Visitor},
     },
     sql::parser::Statement,
@@ -163,12 +163,24 @@ fn call(
     let moment = moment(wanted)?;
     let past = find(args.session(), &name, &moment)?;
     let protected = |rows| Guard::protected_past(args.session(), &name, rows);
-    let Some(zone) = scope_of(args.session()).time_zone.clone() else { return protected(past.rows) };
     let label = match moment {
         Moment::Snapshot(id) => id,
         Moment::Point(_) => format!("{}.{}", past.table.map_or(0, |table| table.id.0), past.version),
     };
-    protected(time_zone::localized(past.rows, TableReference::bare(format!("{name}@{label}")), &zone)?)
+    let label = TableReference::bare(format!("{name}@{label}"));
+    let rows = without_hidden_columns(past.rows, &label)?;
+    let Some(zone) = scope_of(args.session()).time_zone.clone() else { return protected(rows) };
+    protected(time_zone::localized(rows, label, &zone)?)
+}
+
+/// Snapshots and journals have all stored columns. `name` is that of their scan.
+fn without_hidden_columns(rows: Arc<dyn TableProvider>, name: &TableReference) -> Result<Arc<dyn TableProvider>> {
+    let shown = visible(&rows.schema()).fields().len();
+    if shown == rows.schema().fields().len() {
+        return Ok(rows);
+    }
+    let scan = LogicalPlanBuilder::scan(name.clone(), provider_as_source(rows), None)?;
+    Ok(Arc::new(ViewTable::new(scan.select(0..shown)?.build()?, None)))
 }
 
 fn find(session: &dyn Session, name: &TableName, moment: &Moment) -> Result<Past> {

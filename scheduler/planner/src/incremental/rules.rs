@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::tree::Tree;
-use ancho_semantics::functions::{marker::Marker, view_state::is_hashed};
+use ancho_semantics::functions::view_state::is_hashed;
 use datafusion::{
     common::{JoinType, internal_err},
     error::Result,
@@ -68,17 +68,11 @@ pub(super) fn difference(new: LogicalPlan, old: LogicalPlan) -> Result<[LogicalP
 pub(super) fn touched(changes: Vec<(LogicalPlan, Vec<Expr>)>) -> Result<Option<LogicalPlan>> {
     let keys = changes.into_iter().map(|(change, keys)| {
         let named = keys.into_iter().enumerate().map(|(at, key)| key.alias(format!("__ancho_touched_{at}")));
-        project(with_all_columns(change)?, named.collect())
+        project(change, named.collect())
     });
     let Some(keys) = union(keys.collect::<Result<_>>()?)? else { return Ok(None) };
     let values = columns(&keys);
     aggregate(keys, values, Vec::new()).map(Some)
-}
-
-/// A scan of changes nets the columns that are read, so an update would vanish if only its keys were.
-pub(super) fn with_all_columns(change: LogicalPlan) -> Result<LogicalPlan> {
-    let all = Marker::Keep.call(columns(&change));
-    filter(change, all)
 }
 
 /// The side whose rows an outer, semi, anti or mark join returns, each whatever the others are.

@@ -237,7 +237,7 @@ impl Run<'_> {
             Some(weighted) => weighted.states(change, Some(WEIGHT))?,
             None => {
                 let keys = columns(&change)[..count].to_vec();
-                aggregate(rules::with_all_columns(change)?, keys, Vec::new())?
+                aggregate(change, keys, Vec::new())?
             }
         };
         let mut values = columns(&parts);

@@ -29,7 +29,7 @@ use ancho_sql::{
     logical::{result_types, text_types},
 };
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema, SchemaRef};
-use datafusion::{catalog::TableProvider, datasource::ViewTable};
+use datafusion::logical_expr::LogicalPlan;
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
@@ -38,7 +38,7 @@ use crate::{context::StatementContext, permit::access_of};
 
 /// The rows of a query in one attempt.
 pub(crate) struct Planned {
-    pub(crate) rows: Arc<dyn TableProvider>,
+    pub(crate) query: LogicalPlan,
     /// As a table stores them.
     pub(crate) columns: SchemaRef,
 }
@@ -139,7 +139,7 @@ pub(crate) fn plan<'a>(
             }
             fields.push(field);
         }
-        Ok(Planned { rows: Arc::new(ViewTable::new(plan, None)), columns: Arc::new(ArrowSchema::new(fields)) })
+        Ok(Planned { query: plan, columns: Arc::new(ArrowSchema::new(fields)) })
     })
 }
 

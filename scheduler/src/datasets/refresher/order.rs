@@ -11,6 +11,8 @@ use crate::datasets::queries::graph::{self, Graph};
 
 /// The least pause between two refreshes that changes cause. It is also at least as long as the last refresh.
 const MIN_PAUSE_MS: u64 = 500;
+/// The same after an incremental refresh.
+const MIN_INCREMENTAL_PAUSE_MS: u64 = 200;
 
 /// What the leader remembers between its rounds. A new leader loses nothing by starting without it.
 #[derive(Debug, Default)]
@@ -43,7 +45,7 @@ impl Order {
                 pending.insert(dataset.name);
                 continue;
             }
-            let after_change = self.after_change(dataset);
+            let after_change = self.after_change(state, dataset);
             let next = dataset.next(policy, now_ms).into_iter().chain(after_change).min_by_key(|next| next.start_ms);
             let Some(next) = next.filter(|_| !dataset.is_loading) else { continue };
             if after_change.is_some() || next.start_ms <= now_ms {
@@ -67,7 +69,7 @@ impl Order {
         self.tried.extend(self.unseen.remove_entry(dataset));
     }
 
-    fn after_change(&self, dataset: &Declared<'_>) -> Option<Next> {
+    fn after_change(&self, state: &ClusterState, dataset: &Declared<'_>) -> Option<Next> {
         let versions = self.unseen.get(dataset.name)?;
         if dataset.refreshes.is_some_and(|known| known.unfinished.is_some())
             && self.tried.get(dataset.name) == Some(versions)
@@ -75,8 +77,10 @@ impl Order {
             return None;
         }
         let latest = dataset.refreshes.and_then(|known| known.history.back());
+        let report = latest.and_then(|last| state.refresh_report(dataset.name, last.attempt.id));
+        let pause = if report.is_some_and(|report| report.reason.is_none()) { MIN_INCREMENTAL_PAUSE_MS } else { MIN_PAUSE_MS };
         let start_ms =
-            latest.map_or(0, |last| last.ended_ms + last.ended_ms.saturating_sub(last.started_ms).max(MIN_PAUSE_MS));
+            latest.map_or(0, |last| last.ended_ms + last.ended_ms.saturating_sub(last.started_ms).max(pause));
         Some(Next { due_ms: start_ms, start_ms, trigger: Trigger::Schedule, number: 1 })
     }
 

@@ -1,0 +1,157 @@
+//! What a full refresh stores for the incremental ones after it: the hidden columns, and the versions that it read.
+use std::sync::Arc;
+
+use ancho_common::{
+    alter::visible,
+    error::{Error, ErrorKind, Result},
+    release::ClusterVersion,
+    spec::{DatasetSpec, query::RefreshMethod},
+};
+use ancho_control::state::{ClusterState, RefreshReport, Table};
+use ancho_planner::{attempt::Attempt, catalog::changes::TableVersion, incremental::Incremental, refusal::PlanError};
+use arrow::datatypes::{FieldRef, Schema, SchemaRef};
+use datafusion::{
+    common::ScalarValue,
+    logical_expr::{Expr, LogicalPlan, Projection, lit},
+};
+
+use super::plan::Planned;
+use crate::{
+    context::StatementContext,
+    datasets::{checkpoint::Basis, origin::digest},
+    write::in_columns,
+};
+
+/// A query's incremental form, or why it has none.
+pub(crate) struct Maintenance(pub(super) Result<Incremental, String>);
+
+/// What a full refresh writes.
+pub(crate) struct Stored {
+    /// With the table's hidden columns.
+    pub(crate) rows: LogicalPlan,
+    pub(crate) basis: Option<Basis>,
+    pub(crate) report: Option<RefreshReport>,
+}
+
+impl Maintenance {
+    /// # Errors
+    /// `Unsupported` if `refresh_method` asks for what the query or the cluster cannot do.
+    pub(crate) fn of(state: &ClusterState, attempt: &Attempt, spec: &DatasetSpec, planned: &Planned) -> Result<Self> {
+        let method = spec.refresh_method();
+        if method != RefreshMethod::Auto {
+            state.require(ClusterVersion::V4, "refresh_method")?;
+        }
+        let found = match obstacle(state, spec) {
+            Some(reason) => Err(reason.to_owned()),
+            None => Incremental::new(attempt, &planned.query, &planned.columns, &fit).map_err(|failure| reason(&failure)),
+        };
+        match found {
+            Err(reason) if method == RefreshMethod::Incremental => {
+                Err(Error::unsupported(format!("{} cannot be refreshed incrementally: {reason}", spec.name)))
+            }
+            found => Ok(Self(found)),
+        }
+    }
+
+    /// The columns of the view's table. One that exists is replaced for other hidden columns, but not to gain or lose them.
+    pub(crate) fn columns(&self, spec: &DatasetSpec, shown: SchemaRef, former: Option<&Table>) -> SchemaRef {
+        let wanted = self.0.as_ref().map(Incremental::hidden).unwrap_or_default();
+        let kept = former.filter(|table| visible(&table.schema.0).fields() == shown.fields()).map(hidden_of);
+        let may_gain = spec.refresh_method() == RefreshMethod::Incremental;
+        let hidden = kept.filter(|kept| wanted.is_empty() || spec.keeps_columns || (kept.is_empty() && !may_gain));
+        match hidden.unwrap_or(wanted) {
+            [] => shown,
+            hidden => Arc::new(Schema::new([&shown.fields()[..], hidden].concat())),
+        }
+    }
+
+    /// The incremental form, if `table` has its hidden columns.
+    pub(super) fn of_table(&self, table: &Table) -> Result<&Incremental, String> {
+        let incremental = self.0.as_ref().map_err(String::clone)?;
+        if incremental.hidden() == hidden_of(table) {
+            return Ok(incremental);
+        }
+        Err("the view was created without the state that its query needs; create it again".to_owned())
+    }
+
+    /// For a full refresh of `table`, which has this `cause` if the query is not the reason.
+    pub(crate) fn stored(
+        &self,
+        (reader, attempt): (&StatementContext, &Attempt),
+        (state, table): (&ClusterState, &Table),
+        query: &LogicalPlan,
+        cause: &str,
+    ) -> Result<Stored> {
+        let with_rows = |found: &'_ Incremental| found.rows(attempt).map_err(|failure| reason(&failure));
+        let found = self.of_table(table).and_then(|found| Ok((found, with_rows(found)?)));
+        let (rows, basis, report) = match found {
+            Ok((found, rows)) => {
+                let report = RefreshReport { reason: Some(cause.to_owned()), ..report_of(found) };
+                // What a transaction has written would come again as a change.
+                let staged = reader.transaction().map(|transaction| transaction.staged()).unwrap_or_default();
+                let is_private = |input: &Arc<Table>| {
+                    state.draft(input.id).is_some() || staged.keys().any(|id| input.partitions.contains_key(id))
+                };
+                (rows, (!found.tables().iter().any(is_private)).then(|| basis_of(found, table)), report)
+            }
+            Err(reason) => {
+                (without_state(query, table)?, None, RefreshReport { reason: Some(reason), ..RefreshReport::default() })
+            }
+        };
+        Ok(Stored { rows, basis, report: (state.cluster_version() >= ClusterVersion::V4).then_some(report) })
+    }
+}
+
+/// Why no query of this dataset is refreshed incrementally.
+pub(super) fn obstacle(state: &ClusterState, spec: &DatasetSpec) -> Option<&'static str> {
+    let options = spec.refresh();
+    let expires = options.retention_period.is_some() || options.retention_filter.is_some();
+    let reasons = [
+        (state.cluster_version() < ClusterVersion::V4, "the cluster's version is below 4"),
+        (spec.refresh_method() == RefreshMethod::Full, "refresh_method is full"),
+        (!spec.is_view(), "it is a localpod dataset, not a view"),
+        (spec.appends(), "refresh_mode is append"),
+        (!spec.acceleration.primary_key.is_empty(), "its primary key may drop rows of the query"),
+        (expires || options.sql.is_some() || options.data_window.is_some(), "its options filter the rows of the query"),
+    ];
+    reasons.into_iter().find_map(|(holds, reason)| holds.then_some(reason))
+}
+
+/// Why a failure of the incremental path makes a refresh full.
+pub(super) fn reason(failure: &PlanError) -> String {
+    match failure.error.kind {
+        ErrorKind::Unsupported => failure.error.message.clone(),
+        _ => format!("the change could not be computed: {}", failure.error.message),
+    }
+}
+
+pub(super) fn fit(rows: LogicalPlan, columns: &[FieldRef]) -> Result<LogicalPlan> {
+    in_columns(rows, "of a view", columns)
+}
+
+fn hidden_of(table: &Table) -> &[FieldRef] {
+    &table.schema.0.fields()[visible(&table.schema.0).fields().len()..]
+}
+
+/// That of `view` after a refresh by this plan.
+pub(super) fn basis_of(incremental: &Incremental, view: &Table) -> Basis {
+    let inputs = incremental.tables().iter().map(|table| TableVersion::of(table)).collect();
+    Basis { view: view.id, meaning: digest([incremental.meaning()]), inputs }
+}
+
+pub(super) fn report_of(incremental: &Incremental) -> RefreshReport {
+    let versions = incremental.tables().iter().map(|table| (table.name.to_string(), table.version));
+    RefreshReport { input_versions: Some(versions.collect()), ..RefreshReport::default() }
+}
+
+/// The rows of a query, with NULL in the hidden columns that its table has.
+fn without_state(query: &LogicalPlan, table: &Table) -> Result<LogicalPlan> {
+    if hidden_of(table).is_empty() {
+        return Ok(query.clone());
+    }
+    let mut values = Vec::from_iter(query.schema().columns().into_iter().map(Expr::Column));
+    for field in hidden_of(table) {
+        values.push(lit(ScalarValue::try_from(field.data_type())?).alias(field.name()));
+    }
+    Ok(LogicalPlan::Projection(Projection::try_new(values, Arc::new(query.clone()))?))
+}
