@@ -37,7 +37,9 @@ use super::{
     load::Load,
     mirror::policy_of,
     origin::Origin,
-    pool, queries::{self, refresh::Outcome}, retention,
+    pool,
+    queries::{self, refresh::Outcome},
+    retention,
     selection::Times,
     source::{Source, effective, mismatch, selection},
 };

@@ -18,7 +18,11 @@ use super::{
     apply::loadable,
     cdc,
     checkpoint::{Appended, Checkpoint},
-    queries::{self, plan::Planned, state::{Maintenance, Stored}},
+    queries::{
+        self,
+        plan::Planned,
+        state::{Maintenance, Stored},
+    },
     selection::Selection,
     source::Source,
 };
@@ -62,7 +66,8 @@ impl<'a> Load<'a> {
         source: &'a Source,
         lost: Option<&'a Table>,
     ) -> Self {
-        let cause = if lost.is_some() { "a partition of the view was lost" } else { "the view was created or replaced" };
+        let cause =
+            if lost.is_some() { "a partition of the view was lost" } else { "the view was created or replaced" };
         Self { engine, spec, dataset, source, lost, caller: None, cause, written: Mutex::new(None) }
     }
 
@@ -117,7 +122,8 @@ impl<'a> Load<'a> {
             let Stored { rows, basis, report } =
                 maintenance.stored((reader, &attempt), (state, table.as_ref()), &planned.query, self.cause)?;
             let now = Source::of_query(&attempt, self.spec, Planned { query: rows, ..planned }, &self.source.progress)?;
-            let (selected, inputs) = (super::source::selection(self.spec), Some(queries::graph::versions(state, self.spec)));
+            let (selected, inputs) =
+                (super::source::selection(self.spec), Some(queries::graph::versions(state, self.spec)));
             let checkpoint = Checkpoint { selected, inputs, basis, report, ..Checkpoint::default() };
             (query, positions) = (Some(now), vec![checkpoint.update(state, &table)?]);
         }

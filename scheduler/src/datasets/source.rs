@@ -25,7 +25,14 @@ use self::{
     columns::{check_mapping, selected},
     files::{directory_columns, open_files, row_count},
 };
-use super::{cdc, checkpoint::Checkpoint, column_types, origin::Origin, queries::{self, plan::Planned, state::Maintenance}, retention};
+use super::{
+    cdc,
+    checkpoint::Checkpoint,
+    column_types,
+    origin::Origin,
+    queries::{self, plan::Planned, state::Maintenance},
+    retention,
+};
 use crate::context::StatementContext;
 
 /// What one load reads. The load is listed in `system.loads` for as long as this exists.
@@ -108,7 +115,12 @@ impl Source {
     }
 
     /// The query of a dataset. Its rows can be read only in this attempt.
-    pub(super) fn of_query(attempt: &Attempt, spec: &DatasetSpec, planned: Planned, progress: &LoadProgress) -> Result<Self> {
+    pub(super) fn of_query(
+        attempt: &Attempt,
+        spec: &DatasetSpec,
+        planned: Planned,
+        progress: &LoadProgress,
+    ) -> Result<Self> {
         let Planned { query, columns } = planned;
         let source = Self::new(Arc::new(ViewTable::new(query, None)), selected(spec, &columns, &[])?, progress.clone());
         Self { query_columns: Some(columns), ..source }.filtered(attempt.session(), spec)

@@ -160,6 +160,8 @@ pub use partitions::Partitions;
 pub use positions::{PositionUpdate, Subscription};
 pub use reads::{MAX_RESERVATION_MS, ReadVersions, Reservation, ViewRead};
 pub use recovery::Waiting;
+#[doc(hidden)]
+pub use refreshes::RefreshReport;
 pub use refreshes::{
     KEEP_REFRESHES, RefreshAttempt, RefreshEnd, RefreshRecord, RefreshRun, RefreshState, RefreshStep, Trigger,
 };

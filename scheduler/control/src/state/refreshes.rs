@@ -417,7 +417,8 @@ impl ClusterState {
             report: RefreshReport,
         }
         let known = Arc::clone(self.refreshes.datasets.get(dataset)?);
-        let is_new = |last: &&RefreshRecord| Some(last.attempt.id) != before && matches!(last.end, RefreshEnd::Succeeded { .. });
+        let is_new =
+            |last: &&RefreshRecord| Some(last.attempt.id) != before && matches!(last.end, RefreshEnd::Succeeded { .. });
         let id = known.history.back().filter(is_new)?.attempt.id;
         let token = self.position(self.table(&TableName::of_dataset(dataset))?.id)?;
         let Position { mut report } = serde_json::from_str(token).ok()?;

@@ -5,6 +5,7 @@
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
 
 use ancho_common::{
+    alter::visible,
     error::{Error, Refinement, Result},
     ids::TableId,
     source::remote::kind::RemoteKind,
@@ -183,7 +184,7 @@ impl Federation {
         let policy = self.policy(state, table)?;
         let route = policy.route(state, table);
         (route != Route::Stored || policy.expires).then(|| DatasetTable {
-            schema: if route == Route::Stored { Arc::clone(&table.schema.0) } else { nullable(&table.schema.0) },
+            schema: if route == Route::Stored { visible(&table.schema.0) } else { nullable(&visible(&table.schema.0)) },
             table: Arc::clone(table),
             spec: Arc::clone(&policy.spec),
             sources: Arc::clone(&self.sources),

@@ -1,5 +1,8 @@
 //! Which stored rows of a view go, and which rows come. Rows are compared by their bytes, so `-0` is not `0`.
-use std::{collections::{HashMap, HashSet}, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use ancho_common::{plan::changes::WriteForm, row_ids};
 use arrow::{

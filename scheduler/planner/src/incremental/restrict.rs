@@ -58,9 +58,10 @@ impl Keys {
         let (plan, is_exact) = match plan {
             LogicalPlan::Join(join) => self.through_join(plan, join, pairs)?,
             LogicalPlan::Union(union) => {
-                let inputs = union.inputs.iter().map(|input| {
-                    self.exactly(input, &rebased(pairs, plan.schema(), &all(columns(input)))?)
-                });
+                let inputs = union
+                    .inputs
+                    .iter()
+                    .map(|input| self.exactly(input, &rebased(pairs, plan.schema(), &all(columns(input)))?));
                 (with_inputs(plan.clone(), inputs.collect::<Result<_>>()?)?, true)
             }
             _ => match below(plan, pairs)? {
@@ -86,7 +87,8 @@ impl Keys {
             is_exact |= of_side.len() == pairs.len();
             for (key, number) in of_side {
                 own[side].push((key.clone(), *number));
-                let mut sides = join.on.iter().map(|(left, right)| if side == 0 { (left, right) } else { (right, left) });
+                let mut sides =
+                    join.on.iter().map(|(left, right)| if side == 0 { (left, right) } else { (right, left) });
                 if let Some((_, other)) = sides.find(|(joined, _)| *joined == key).filter(|_| !join.null_aware)
                     && other.get_type(inputs[1 - side].schema())? == key.get_type(inputs[side].schema())?
                 {
@@ -100,7 +102,8 @@ impl Keys {
 
     fn semi_join(&self, plan: LogicalPlan, pairs: &[Pair]) -> Result<LogicalPlan> {
         // Names of their own, since the plan may have unqualified columns of any other.
-        let named = self.rows.columns().iter().enumerate().map(|(at, own)| (format!("__ancho_key_{at}"), Arc::clone(own)));
+        let named =
+            self.rows.columns().iter().enumerate().map(|(at, own)| (format!("__ancho_key_{at}"), Arc::clone(own)));
         let keys = held(&RecordBatch::try_from_iter(named)?)?;
         let values = columns(&keys);
         let on = pairs.iter().map(|(key, number)| (key.clone(), values[*number].clone())).collect();

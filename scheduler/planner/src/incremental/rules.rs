@@ -94,7 +94,9 @@ pub(super) fn join_keys(join: &Join) -> [Vec<Expr>; 2] {
 /// The input of an aggregate or window, and the keys by which it treats the rows apart. `None` for any other node.
 pub(super) fn keyed_input(node: &LogicalPlan) -> Option<(&LogicalPlan, Vec<Expr>)> {
     let (input, keys) = match node {
-        LogicalPlan::Aggregate(groups) => (&groups.input, groups.group_expr.iter().cloned().map(Expr::unalias).collect()),
+        LogicalPlan::Aggregate(groups) => {
+            (&groups.input, groups.group_expr.iter().cloned().map(Expr::unalias).collect())
+        }
         LogicalPlan::Window(window) => (&window.input, partition_keys(&window.window_expr)),
         _ => return None,
     };
@@ -125,9 +127,10 @@ pub(super) fn unaliased(mut value: &Expr) -> &Expr {
 pub(super) fn has_only_inner_joins(plan: &LogicalPlan) -> Result<bool> {
     let is_other = |node: &LogicalPlan| match node {
         LogicalPlan::Join(join) => Ok(join.join_type != JoinType::Inner),
-        LogicalPlan::TableScan(_) | LogicalPlan::Filter(_) | LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) => {
-            Ok(false)
-        }
+        LogicalPlan::TableScan(_)
+        | LogicalPlan::Filter(_)
+        | LogicalPlan::Projection(_)
+        | LogicalPlan::SubqueryAlias(_) => Ok(false),
         _ => Ok(true),
     };
     Ok(!plan.exists(is_other)?)

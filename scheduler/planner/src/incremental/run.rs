@@ -165,7 +165,8 @@ impl Run<'_> {
             let other = if is_inner && side == 1 { self.old(other)? } else { other };
             terms.push(rules::of_join(join, side, change, other)?);
         }
-        let rest = Vec::from_iter(changes.into_iter().zip(keys.clone()).filter_map(|(change, keys)| Some((change?, keys))));
+        let rest =
+            Vec::from_iter(changes.into_iter().zip(keys.clone()).filter_map(|(change, keys)| Some((change?, keys))));
         if !rest.is_empty() && keys[0].is_empty() {
             return Err(refused(match join.null_aware {
                 true => "the subquery of a NOT IN changed, and its columns allow NULL",

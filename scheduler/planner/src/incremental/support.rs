@@ -154,8 +154,8 @@ fn check_windows(window: &Window) -> Result<()> {
     for call in &window.window_expr {
         let Expr::WindowFunction(call) = unaliased(call) else { return refuse_inner("a window function") };
         let (name, params, frame) = (call.fun.name(), &call.params, &call.params.window_frame);
-        let has_all_peers =
-            frame.units != WindowFrameUnits::Rows || (frame.start_bound.is_unbounded() && frame.end_bound.is_unbounded());
+        let has_all_peers = frame.units != WindowFrameUnits::Rows
+            || (frame.start_bound.is_unbounded() && frame.end_bound.is_unbounded());
         let is_unordered = is_unordered(name, &params.args, window.input.schema());
         let order = params.partition_by.iter().chain(params.order_by.iter().map(|key| &key.expr));
         let is_sorted = (is_unordered || ORDERED.contains(&name) || NUMBERED.contains(&name))

@@ -12,9 +12,7 @@ use datafusion::{
     common::internal_err,
     error::Result,
     execution::SessionState,
-    logical_expr::{
-        Distinct, DistinctOn, Expr, ExprSchemable, LogicalPlan, Sort, SubqueryAlias, Window,
-    },
+    logical_expr::{Distinct, DistinctOn, Expr, ExprSchemable, LogicalPlan, Sort, SubqueryAlias, Window},
 };
 
 use super::{
@@ -69,7 +67,10 @@ impl Top {
                 return Ok(None);
             }
             match node {
-                LogicalPlan::Projection(_) | LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_) | LogicalPlan::Sort(_) => {}
+                LogicalPlan::Projection(_)
+                | LogicalPlan::Filter(_)
+                | LogicalPlan::SubqueryAlias(_)
+                | LogicalPlan::Sort(_) => {}
                 LogicalPlan::Window(_) if matches!(input, LogicalPlan::Window(_)) => {}
                 LogicalPlan::Window(_) => {
                     steps.push(node.clone());
@@ -200,10 +201,17 @@ impl Top {
                     LogicalPlan::SubqueryAlias(SubqueryAlias::try_new(Arc::new(rows), own.alias.clone())?)
                 }
                 LogicalPlan::Sort(own) => LogicalPlan::Sort(Sort { input: Arc::new(rows), ..own.clone() }),
-                LogicalPlan::Window(own) => LogicalPlan::Window(Window::try_new(own.window_expr.clone(), Arc::new(rows))?),
+                LogicalPlan::Window(own) => {
+                    LogicalPlan::Window(Window::try_new(own.window_expr.clone(), Arc::new(rows))?)
+                }
                 LogicalPlan::Distinct(Distinct::On(own)) => {
                     let (keys, values) = (own.on_expr.clone(), [own.select_expr.clone(), carried].concat());
-                    LogicalPlan::Distinct(Distinct::On(DistinctOn::try_new(keys, values, own.sort_expr.clone(), Arc::new(rows))?))
+                    LogicalPlan::Distinct(Distinct::On(DistinctOn::try_new(
+                        keys,
+                        values,
+                        own.sort_expr.clone(),
+                        Arc::new(rows),
+                    )?))
                 }
                 other => return internal_err!("{} is no step", other.display()),
             };

@@ -102,7 +102,9 @@ fn addend(own: &DataType, is_average: bool) -> Option<DataType> {
         _ if own.is_integer() && is_average => DataType::Decimal128(20, 0),
         _ if own.is_signed_integer() => DataType::Int64,
         _ if own.is_integer() => DataType::UInt64,
-        DataType::Decimal32(digits, scale) | DataType::Decimal64(digits, scale) => DataType::Decimal128(*digits, *scale),
+        DataType::Decimal32(digits, scale) | DataType::Decimal64(digits, scale) => {
+            DataType::Decimal128(*digits, *scale)
+        }
         // An average may fit where the sum does not.
         DataType::Decimal128(digits @ 26.., scale) if is_average => DataType::Decimal256(*digits, *scale),
         DataType::Decimal128(..) | DataType::Decimal256(..) => own.clone(),
@@ -112,7 +114,12 @@ fn addend(own: &DataType, is_average: bool) -> Option<DataType> {
 
 impl Weighted {
     /// Of an aggregate or a `DISTINCT` with so many keys. `None` if one of its functions has no such state.
-    pub(super) fn of(node: &LogicalPlan, input: &LogicalPlan, keys: usize, session: &SessionState) -> Result<Option<Self>> {
+    pub(super) fn of(
+        node: &LogicalPlan,
+        input: &LogicalPlan,
+        keys: usize,
+        session: &SessionState,
+    ) -> Result<Option<Self>> {
         let function = |kind: &Kind| {
             let found = session.aggregate_functions().get(kind.name()).cloned();
             found.ok_or_else(|| internal_datafusion_err!("the session has no function {}", kind.name()))
@@ -129,7 +136,9 @@ impl Weighted {
         let mut calls = Vec::new();
         for call in &groups.aggr_expr {
             match unaliased(call) {
-                Expr::AggregateFunction(call) if !call.params.distinct && call.params.args.len() == 1 => calls.push(call),
+                Expr::AggregateFunction(call) if !call.params.distinct && call.params.args.len() == 1 => {
+                    calls.push(call)
+                }
                 _ => return Ok(None),
             }
         }
@@ -206,7 +215,9 @@ impl Weighted {
         for (output, result) in &self.outputs {
             values.push(match *output {
                 Output::State(state) => of(state)?.cast_to(result, states.schema())?,
-                Output::Average(sum) => average().call(vec![of(sum.count())?, of(sum)?, lit(ScalarValue::try_from(result)?)]),
+                Output::Average(sum) => {
+                    average().call(vec![of(sum.count())?, of(sum)?, lit(ScalarValue::try_from(result)?)])
+                }
             });
         }
         let named = values.into_iter().zip(self.schema.iter()).map(|(value, (table, field))| {
@@ -235,7 +246,8 @@ impl Weighted {
     /// `all_are_stored`, a group without a stored row may have other rows.
     pub(super) fn merged(&self, parts: LogicalPlan, all_are_stored: bool) -> Result<LogicalPlan> {
         let weight = column(&parts, WEIGHT)?;
-        let (kept, lost) = (|state: State| format!("kept_{}", state.name()), |state: State| format!("lost_{}", state.name()));
+        let (kept, lost) =
+            (|state: State| format!("kept_{}", state.name()), |state: State| format!("lost_{}", state.name()));
         let mut calls = vec![self.call(Kind::Max, cast(column(&parts, STORED)?, DataType::Int32)).alias("any_stored")];
         let mut types = Vec::new();
         for &state in &self.states {
@@ -244,7 +256,11 @@ impl Weighted {
             let call = match (state.kind, &own) {
                 (Kind::Count, _) => self.call(Kind::Sum, value * weight.clone()),
                 (Kind::Sum, _) => {
-                    let scale = if let DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) = own { scale } else { 0 };
+                    let scale = if let DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) = own {
+                        scale
+                    } else {
+                        0
+                    };
                     let wide = cast(value, DataType::Decimal256(DECIMAL256_MAX_PRECISION, scale));
                     self.call(Kind::Sum, wide * cast(weight.clone(), DataType::Decimal256(20, 0)))
                 }

@@ -74,7 +74,8 @@ fn stored<'a>(
 ) -> Result<(&'a Arc<Table>, Basis), &'static str> {
     let table = state.table(&TableName::of_dataset(&spec.name)).filter(|table| table.load.is_none());
     let found = table.and_then(|table| Some((table, table.dataset.as_ref()?)));
-    let (table, dataset) = found.filter(|(_, dataset)| dataset.refreshed_at_ms.is_some()).ok_or("it is the first load")?;
+    let (table, dataset) =
+        found.filter(|(_, dataset)| dataset.refreshed_at_ms.is_some()).ok_or("it is the first load")?;
     if dataset.definition != spec.definition() || spec.acceleration.recreate {
         return Err("the definition changed");
     }
@@ -127,11 +128,13 @@ async fn refresh(
         return declined("over a tenth of the rows changed");
     }
     let done = incremental.refresh(attempt, view, &changes, &fit).await?;
-    let report = RefreshReport { rows_changed: Some(changed), rows_read: Some(done.rows_read), ..report_of(incremental) };
+    let report =
+        RefreshReport { rows_changed: Some(changed), rows_read: Some(done.rows_read), ..report_of(incremental) };
     let (inputs, basis, report) = (Some(graph::versions(state, spec)), Some(basis), Some(report));
     // The position also keeps two refreshes from applying the same change.
     let position = Checkpoint { inputs, basis, report, ..Checkpoint::default() }.update(state, view)?;
-    let (writer, dataset, caller) = (reader.writer().with_positions(vec![position]), dataset_of(spec), Caller::default());
+    let (writer, dataset, caller) =
+        (reader.writer().with_positions(vec![position]), dataset_of(spec), Caller::default());
     Box::pin(writer.ingest(state, view, done.changes, WriteKind::Follow(&dataset), &caller)).await?;
     Ok(Outcome::Refreshed(done.rows))
 }

@@ -43,7 +43,9 @@ impl Maintenance {
         }
         let found = match obstacle(state, spec) {
             Some(reason) => Err(reason.to_owned()),
-            None => Incremental::new(attempt, &planned.query, &planned.columns, &fit).map_err(|failure| reason(&failure)),
+            None => {
+                Incremental::new(attempt, &planned.query, &planned.columns, &fit).map_err(|failure| reason(&failure))
+            }
         };
         match found {
             Err(reason) if method == RefreshMethod::Incremental => {

@@ -78,7 +78,8 @@ impl Order {
         }
         let latest = dataset.refreshes.and_then(|known| known.history.back());
         let report = latest.and_then(|last| state.refresh_report(dataset.name, last.attempt.id));
-        let pause = if report.is_some_and(|report| report.reason.is_none()) { MIN_INCREMENTAL_PAUSE_MS } else { MIN_PAUSE_MS };
+        let pause =
+            if report.is_some_and(|report| report.reason.is_none()) { MIN_INCREMENTAL_PAUSE_MS } else { MIN_PAUSE_MS };
         let start_ms =
             latest.map_or(0, |last| last.ended_ms + last.ended_ms.saturating_sub(last.started_ms).max(pause));
         Some(Next { due_ms: start_ms, start_ms, trigger: Trigger::Schedule, number: 1 })
