@@ -23,7 +23,7 @@ use crate::lookup_index::run::{Entry, RunWriter};
 use crate::schema::TableSchema;
 
 /// Rows of a segment; as many are in memory.
-const SEGMENT: usize = 1 << 20;
+pub(crate) const SEGMENT: usize = 1 << 20;
 /// A run of at most so many rows is kept in the metastore: one file less to sync.
 const INLINE: usize = 1024;
 /// Memory is asked for in steps of so many rows.

@@ -14,6 +14,7 @@ use super::key_hint::{IndexKeysHint, by_partition};
 use super::reader::PinnedFile;
 use super::{Predicates, by_join_key};
 use crate::error::{Error, Result};
+use crate::file::index_collector::SEGMENT;
 use crate::lookup_index::definition::Definition;
 use crate::lookup_index::hasher::Hasher;
 use crate::lookup_index::values::{as_type, asked};
@@ -25,7 +26,7 @@ const FEW_ROWS: u64 = 4096;
 const SCANNED_PER_CANDIDATE: u64 = 32;
 /// Most keys, counting their combinations with the values of a filter.
 const MAX_JOIN_KEYS: usize = 1 << 17;
-/// So many searches of a key in a file are made whatever the size of the table.
+/// So many searches of a key in a segment of a run are made whatever the size of the table.
 const FEW_PROBES: u64 = 4096;
 
 /// A value, or why no index is used.
@@ -84,7 +85,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// For each file, the sorted hashes of the keys that its partition and its bounds allow. `None` for over `most` in all.
+    /// For each file, the sorted hashes of the keys that its partition and its bounds allow. `None` for over `most` searches.
     fn by_file(&self, files: &[PinnedFile], table: &TableSchema, most: u64) -> Option<Vec<Vec<u64>>> {
         let integers = self.hint.columns.iter().find_map(|&column| {
             let values = self.hint.values(column).filter(|_| table.logical.field(column).data_type().is_integer())?;
@@ -106,7 +107,7 @@ impl Search<'_> {
                 }
                 hashes.sort_unstable();
                 hashes.dedup();
-                probes += hashes.len() as u64;
+                probes += hashes.len() as u64 * file.entry.file.summary.rows.div_ceil(SEGMENT as u64);
                 if probes > most {
                     return None;
                 }

@@ -119,6 +119,8 @@ impl<'a> Load<'a> {
                 return Err(Error::conflict("the columns of its query changed meanwhile; try again").into());
             }
             let maintenance = Maintenance::of(state, &attempt, self.spec, &planned)?;
+            let incremental = maintenance.of_table(&table).ok();
+            queries::input_indexes::ensure(reader, (state, &attempt), table.id, incremental).await;
             let Stored { rows, basis, report } =
                 maintenance.stored((reader, &attempt), (state, table.as_ref()), &planned.query, self.cause)?;
             let now = Source::of_query(&attempt, self.spec, Planned { query: rows, ..planned }, &self.source.progress)?;

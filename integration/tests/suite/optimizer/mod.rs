@@ -17,6 +17,7 @@ mod shuffles;
 mod small_queries;
 mod stages;
 mod sums;
+mod view_inputs;
 mod windows;
 mod writes;
 

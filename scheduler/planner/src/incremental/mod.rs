@@ -139,7 +139,8 @@ impl Incremental {
             with_input(node, input).map(Transformed::yes)
         });
         let plan = plan.data()?;
-        Ok(match self.top.as_ref().filter(|top| top.weighted().is_none()) {
+        let recomputes = |top: &&Top| top.weighted().is_none_or(|weighted| weighted.has_extremes() || top.filters());
+        Ok(match self.top.as_ref().filter(recomputes) {
             Some(top) => by_keys(&plan, &columns(&plan)[..top.key_count()])?,
             None => plan,
         })

@@ -2,14 +2,15 @@
 //! without a scan.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{ids::TableId, tree::Tree, workarounds::logical::unaliased};
+use ancho_common::{tree::Tree, workarounds::logical::unaliased};
 use ancho_control::state::{InputIndex, Table};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use futures::future::BoxFuture;
 
-use super::{cost::size::largest_input, join_filters::MIN_INDEXED_ROWS};
+use super::{cost::size::largest_input, join_filters::MIN_INDEXED_ROWS, shared::table::SharedTable};
 use crate::{
     catalog::table::scanned_table,
+    scans::reads,
     statistics::{QueryRunner, collect},
 };
 
@@ -26,16 +27,15 @@ struct Candidate<'a> {
     columns: Vec<usize>,
 }
 
-/// The indexes for a view's optimized `plan`: on its join keys, and on the columns by which groups and window partitions are
-/// `looked_up`. Those that it already `has` stay while the plan uses them, even if their table has shrunk.
+/// The indexes for the joins of a view's plan of look-ups. Those that it already `has` stay while the plan uses them, even if
+/// their table has shrunk.
 pub fn needed<'a>(
     attempt: &'a dyn QueryRunner,
     plan: &'a LogicalPlan,
-    looked_up: &'a [(TableId, Vec<String>)],
     has: &'a [InputIndex],
 ) -> BoxFuture<'a, Vec<InputIndex>> {
     let (mut needed, mut doubtful) = (Vec::new(), Vec::new());
-    for Candidate { scan, table, columns } in candidates(plan, looked_up) {
+    for Candidate { scan, table, columns } in candidates(plan) {
         let mut names: Vec<String> = columns.iter().map(|at| scan.schema().field(*at).name().clone()).collect();
         names.sort_unstable();
         names.dedup();
@@ -66,21 +66,16 @@ pub fn needed<'a>(
     })
 }
 
-fn candidates<'a>(plan: &'a LogicalPlan, looked_up: &[(TableId, Vec<String>)]) -> Vec<Candidate<'a>> {
+fn candidates(plan: &LogicalPlan) -> Vec<Candidate<'_>> {
     let (mut found, mut open) = (Vec::new(), vec![plan]);
     while let Some(node) = open.pop() {
         open.extend(node.inputs());
         if let LogicalPlan::Join(join) = node {
             let (left, right): (Vec<&Expr>, Vec<&Expr>) = join.on.iter().map(|(left, right)| (left, right)).unzip();
             for (input, keys, other) in [(&join.left, left, &join.right), (&join.right, right, &join.left)] {
-                if largest_input(other).is_some_and(|rows| rows >= MIN_KEYS) && reads_table(other) {
+                if brings_keys(other) {
                     found.extend(by_scan(input, &keys));
                 }
-            }
-        } else if let Some(table) = table_of(node) {
-            for (_, names) in looked_up.iter().filter(|(id, names)| *id == table.id && !names.is_empty()) {
-                let columns = names.iter().map(|name| node.schema().index_of_column_by_name(None, name));
-                found.extend(columns.collect::<Option<_>>().map(|columns| Candidate { scan: node, table, columns }));
             }
         }
     }
@@ -91,9 +86,11 @@ fn table_of(node: &LogicalPlan) -> Option<&Arc<Table>> {
     if let LogicalPlan::TableScan(scan) = node { scanned_table(scan) } else { None }
 }
 
-/// Otherwise its rows never change.
-fn reads_table(plan: &LogicalPlan) -> bool {
-    plan.exists(|node| Ok(table_of(node).is_some())).unwrap_or(false)
+/// Whether an input of a join stands for the keys that a refresh has touched, or has enough keys and can change.
+fn brings_keys(input: &LogicalPlan) -> bool {
+    let can_change = || input.exists(|node| Ok(table_of(node).is_some())).unwrap_or(false);
+    matches!(input, LogicalPlan::TableScan(scan) if reads::<SharedTable>(scan))
+        || (largest_input(input).is_some_and(|rows| rows >= MIN_KEYS) && can_change())
 }
 
 /// The keys of one input of a join, grouped by the scans that they come from.

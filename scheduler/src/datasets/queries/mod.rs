@@ -5,8 +5,10 @@
 //! * `applying` – the `localpod:` datasets and `views` of a spec
 //! * `materialized` – the first load of a materialized view
 //! * `refresh` – an incremental refresh; `state`: what a full one stores for it
+//! * `input_indexes` – the indexes that it needs in the tables that it reads
 pub(super) mod applying;
 pub(super) mod graph;
+pub(super) mod input_indexes;
 pub(crate) mod materialized;
 pub(crate) mod plan;
 pub(super) mod refresh;

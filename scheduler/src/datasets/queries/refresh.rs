@@ -16,7 +16,7 @@ use ancho_planner::{
 use futures::future::BoxFuture;
 
 use super::{
-    graph, plan,
+    graph, input_indexes, plan,
     state::{Maintenance, basis_of, fit, obstacle, reason, report_of},
 };
 use crate::{
@@ -109,6 +109,7 @@ async fn refresh(
     if basis.meaning != former.meaning {
         return declined(changed_meaning);
     }
+    input_indexes::ensure(reader, (state, attempt), view.id, Some(incremental)).await;
     let mut changes = BTreeMap::new();
     for table in incremental.tables() {
         let Some(since) = former.inputs.iter().find(|input| input.table == table.id) else {

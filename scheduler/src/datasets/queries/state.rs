@@ -68,7 +68,7 @@ impl Maintenance {
     }
 
     /// The incremental form, if `table` has its hidden columns.
-    pub(super) fn of_table(&self, table: &Table) -> Result<&Incremental, String> {
+    pub(crate) fn of_table(&self, table: &Table) -> Result<&Incremental, String> {
         let incremental = self.0.as_ref().map_err(String::clone)?;
         if incremental.hidden() == hidden_of(table) {
             return Ok(incremental);
