@@ -111,3 +111,17 @@ impl Appended {
         DateTime::from_timestamp_micros(newest.checked_sub(overlap.as_micros().try_into().ok()?)?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_position_of_an_incremental_view_opens() {
+        let stored = include_str!("../../../integration/fixtures/incremental_view/position.json").trim_end();
+        let checkpoint: Checkpoint = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&checkpoint).unwrap(), stored);
+        assert_eq!(checkpoint.basis.unwrap().inputs[0].version, 12);
+        assert_eq!(checkpoint.report.unwrap().mode(), "incremental");
+    }
+}

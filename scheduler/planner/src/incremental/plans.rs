@@ -4,11 +4,15 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use ancho_common::{alter::VIEW_HASH, tree::Tree};
+use ancho_common::{
+    alter::{VIEW_HASH, VIEW_STATE},
+    tree::Tree,
+};
 use ancho_semantics::functions::view_state::row_hash;
+use ancho_sql::logical::result_types;
 use arrow::{
     array::RecordBatch,
-    datatypes::{Field, Schema},
+    datatypes::{DataType, Field, Schema},
 };
 use datafusion::{
     common::{
@@ -17,6 +21,7 @@ use datafusion::{
     },
     datasource::provider_as_source,
     error::Result,
+    execution::SessionState,
     logical_expr::{Aggregate, Expr, Filter, LogicalPlan, LogicalPlanBuilder, Projection, Union, lit},
 };
 
@@ -86,7 +91,22 @@ pub(super) fn with_inputs(node: LogicalPlan, inputs: Vec<LogicalPlan>) -> Result
 
 /// The hidden column by which the rows with these values are found.
 pub(super) fn hash_of(values: Vec<Expr>) -> Expr {
-    if values.is_empty() { lit(0_i64) } else { row_hash().call(values) }.alias(VIEW_HASH)
+    let hash = if values.is_empty() { lit(0_i64) } else { row_hash().call(values) };
+    hash.alias(VIEW_HASH)
+}
+
+pub(super) fn key_name(number: usize) -> String {
+    format!("key{number}{VIEW_STATE}")
+}
+
+/// The types that values over `input` will have, which a bound plan does not always know.
+pub(super) fn types_of(values: &[Expr], input: &LogicalPlan, session: &SessionState) -> Result<Vec<DataType>> {
+    if values.is_empty() {
+        return Ok(Vec::new());
+    }
+    let named = values.iter().enumerate().map(|(at, value)| value.clone().alias(format!("__ancho_{at}")));
+    let typed = result_types::resolve(project(input.clone(), named.collect())?, session)?;
+    Ok(typed.schema().fields().iter().map(|field| field.data_type().clone()).collect())
 }
 
 /// A scan of rows that travel with the plan.

@@ -154,8 +154,8 @@ impl Run<'_> {
         let outer = rules::outer_side(join.join_type);
         let mut terms = Vec::new();
         // First the sides in which the join is linear. The first meets the new rows of the other, the second its old ones.
-        for side in (0..2).filter(|side| is_inner || outer == Some(*side)) {
-            let Some(change) = changes[side].take() else { continue };
+        for side in 0..2 {
+            let Some(change) = changes[side].take_if(|_| is_inner || outer == Some(side)) else { continue };
             let mut other = inputs[1 - side].clone();
             if !(keys[side].is_empty() || (is_inner && rules::has_only_inner_joins(&other)?)) {
                 let touched = self.touched(vec![(change.clone(), keys[side].clone())], null_is_key).await?;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use ancho_common::alter::VIEW_STATE;
 use ancho_semantics::functions::view_state::is_hashed;
-use ancho_sql::logical::result_types;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::internal_err,
@@ -16,7 +15,7 @@ use datafusion::{
 };
 
 use super::{
-    plans::{column, columns, filter, hash_of, named_like, project, with_input},
+    plans::{column, columns, filter, hash_of, key_name, named_like, project, types_of, with_input},
     restrict::{Keys, reads_only},
     rules::partition_keys,
     support::has_subquery,
@@ -42,20 +41,6 @@ enum Core {
     Groups(Box<LogicalPlan>, Vec<usize>),
     /// Windows or `DISTINCT ON`, which are the first steps.
     Partitions,
-}
-
-pub(super) fn key_name(number: usize) -> String {
-    format!("key{number}{VIEW_STATE}")
-}
-
-/// The types that values over `input` will have, which a bound plan does not always know.
-pub(super) fn types_of(values: &[Expr], input: &LogicalPlan, session: &SessionState) -> Result<Vec<DataType>> {
-    if values.is_empty() {
-        return Ok(Vec::new());
-    }
-    let named = values.iter().enumerate().map(|(at, value)| value.clone().alias(format!("__ancho_{at}")));
-    let typed = result_types::resolve(project(input.clone(), named.collect())?, session)?;
-    Ok(typed.schema().fields().iter().map(|field| field.data_type().clone()).collect())
 }
 
 impl Top {

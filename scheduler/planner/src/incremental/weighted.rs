@@ -15,9 +15,8 @@ use datafusion::{
 };
 
 use super::{
-    plans::{aggregate, column, project},
+    plans::{aggregate, column, key_name, project, types_of},
     rules::unaliased,
-    top::{key_name, types_of},
 };
 use crate::catalog::changes::WEIGHT;
 

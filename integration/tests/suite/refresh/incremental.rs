@@ -1,0 +1,106 @@
+//! Incremental refreshes of materialized views. The generator `views` compares many more with DuckDB.
+//!
+//! Besides statements, `incremental.sql` has these lines:
+//!
+//! * `-- !refresh` refreshes the views, which must then have the rows of their queries. Each refresh must be incremental,
+//!   unless a list such as `name: words of the reason; …` follows.
+//! * `-- !forget` drops the views.
+//! * `-- !is NUMBER: QUERY` and `-- !fails WORDS: STATEMENT`
+use ancho_integration::{
+    Client,
+    client::{first_column, sorted_rows},
+    cluster::in_process::ClusterBuilder,
+    run, turns,
+};
+use anyhow::{Context, Result, bail, ensure};
+
+use super::loads::{becomes, is};
+
+/// Refreshes a view, and returns its mode and reason.
+async fn refresh(client: &Client, name: &str, query: &str) -> Result<String> {
+    let count = client.update(&format!("REFRESH MATERIALIZED VIEW {name}")).await?;
+    let stored = sorted_rows(&client.query(&format!("SELECT * FROM {name}")).await?)?;
+    let computed = sorted_rows(&client.query(query).await?)?;
+    ensure!(
+        stored == computed && usize::try_from(count)? == stored.len(),
+        "{name} has {count}: {stored:?}, not {computed:?}"
+    );
+    let how = format!(
+        "SELECT concat_ws(': ', mode, reason) FROM system.refreshes WHERE table_name = '{name}' AND status = 'succeeded' \
+         ORDER BY end_time DESC LIMIT 1"
+    );
+    first_column(&client.query(&how).await?)?.pop().context("no refresh is listed")
+}
+
+async fn run_line<'a>(client: &Client, views: &mut Vec<(&'a str, &'a str)>, line: &'a str) -> Result<()> {
+    let Some(directive) = line.strip_prefix("-- !") else {
+        client.update(line).await?;
+        if let Some((head, query)) = line.split_once("MATERIALIZED VIEW ").and_then(|(_, rest)| rest.split_once(" AS "))
+        {
+            let name = head.split(' ').next().unwrap_or(head);
+            views.retain(|(known, _)| *known != name);
+            views.push((name, query));
+        }
+        return Ok(());
+    };
+    let (word, rest) = directive.split_once(' ').unwrap_or((directive, ""));
+    match (word, rest.split_once(": ")) {
+        ("refresh", _) => {
+            for (name, query) in views.iter() {
+                let reason = rest.split("; ").find_map(|entry| entry.strip_prefix(name)?.strip_prefix(": "));
+                let how = refresh(client, name, query).await?;
+                let is_expected =
+                    reason.map_or(how == "incremental", |words| how.starts_with("full") && how.contains(words));
+                ensure!(is_expected, "{name}: {how}");
+            }
+        }
+        ("forget", _) => {
+            while let Some((name, _)) = views.pop() {
+                client.update(&format!("DROP MATERIALIZED VIEW {name}")).await?;
+            }
+        }
+        ("is", Some((number, query))) => is(client, query, number.parse()?).await?,
+        ("fails", Some((words, sql))) => {
+            let outcome = match sql.starts_with("SELECT") {
+                true => client.query(sql).await.map(drop),
+                false => client.update(sql).await.map(drop),
+            };
+            ensure!(format!("{outcome:?}").contains(words), "{outcome:?}");
+        }
+        _ => bail!("an unknown line"),
+    }
+    Ok(())
+}
+
+async fn views_of_a_spec_follow_each_other(client: &Client) -> Result<()> {
+    client.update("CREATE TABLE clicks AS SELECT value % 3 AS page FROM range(9)").await?;
+    let spec = "views:
+  - {name: by_page, sql: 'SELECT page, count(*) AS n FROM clicks GROUP BY page', acceleration: {refresh_method: incremental}}
+  - {name: all_pages, sql: 'SELECT sum(n) AS n FROM by_page', acceleration: {}}";
+    client.apply(spec).await?;
+    client.update("INSERT INTO clicks VALUES (1), (7)").await?;
+    becomes(client, "SELECT n FROM all_pages", 11).await?;
+    let incremental = "SELECT count(DISTINCT table_name) FROM system.refreshes \
+                       WHERE table_name IN ('by_page', 'all_pages') AND mode = 'incremental'";
+    becomes(client, incremental, 2).await?;
+    // The same columns from other states.
+    client.apply(&spec.replace("count(*)", "sum(page)")).await?;
+    client.update("INSERT INTO clicks VALUES (7)").await?;
+    becomes(client, "SELECT n FROM all_pages", 24).await
+}
+
+#[test]
+fn views_follow_the_changes_of_their_tables() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().start().await?;
+        let (client, mut views) = (cluster.client()?, Vec::new());
+        for line in include_str!("incremental.sql").lines() {
+            if line.starts_with("-- !") || !(line.is_empty() || line.starts_with("--")) {
+                run_line(&client, &mut views, line).await.context(line)?;
+            }
+        }
+        views_of_a_spec_follow_each_other(&client).await?;
+        cluster.stop().await
+    });
+}
