@@ -46,6 +46,8 @@ pub(crate) struct Basis {
     /// The digest of the query's plan.
     pub(super) meaning: String,
     pub(super) inputs: Vec<TableVersion>,
+    /// The time of the query, by which rows of its tables had expired.
+    pub(super) at_micros: i64,
 }
 
 /// An append has brought the table up to date with this state of its source.

@@ -77,7 +77,7 @@ impl DatasetSources for Connectors {
 }
 
 /// The `now()` of the statement.
-fn started(session: &SessionState) -> DateTime<Utc> {
+pub(super) fn started(session: &SessionState) -> DateTime<Utc> {
     session.execution_props().query_execution_start_time.unwrap_or_else(retention::now)
 }
 

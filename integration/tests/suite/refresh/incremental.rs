@@ -89,6 +89,27 @@ async fn views_of_a_spec_follow_each_other(client: &Client) -> Result<()> {
     becomes(client, "SELECT n FROM all_pages", 24).await
 }
 
+async fn expired_rows_leave_a_view(client: &Client) -> Result<()> {
+    client
+        .update("CREATE TABLE pings AS SELECT 1 AS k, now() + INTERVAL '1 day' AS at UNION ALL SELECT 2, NULL")
+        .await?;
+    client
+        .apply(
+            "datasets: [{name: fresh, from: 'localpod:pings', time_column: at, acceleration: {retention_period: 1h}}]",
+        )
+        .await?;
+    let query = "SELECT k, count(*) AS n FROM fresh GROUP BY k";
+    client.update("INSERT INTO pings VALUES (3, now() - INTERVAL '3597 seconds')").await?;
+    client.action("ancho.refresh", r#"{"table": "fresh"}"#).await?;
+    client.update(&format!("CREATE MATERIALIZED VIEW fresh_keys AS {query}")).await?;
+    becomes(client, "SELECT count(*) FROM fresh", 2).await?;
+    assert_eq!(refresh(client, "fresh_keys", query).await?, "incremental");
+    client.update("INSERT INTO pings VALUES (1, now()), (4, now() - INTERVAL '2 hours')").await?;
+    becomes(client, "SELECT count(*) FROM fresh", 3).await?;
+    assert_eq!(refresh(client, "fresh_keys", query).await?, "incremental");
+    Ok(())
+}
+
 #[test]
 fn views_follow_the_changes_of_their_tables() {
     run(async {
@@ -101,6 +122,7 @@ fn views_follow_the_changes_of_their_tables() {
             }
         }
         views_of_a_spec_follow_each_other(&client).await?;
+        expired_rows_leave_a_view(&client).await?;
         cluster.stop().await
     });
 }

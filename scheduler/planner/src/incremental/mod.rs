@@ -4,10 +4,12 @@
 //!
 //! * `support` – which queries have a change
 //! * `top` – the topmost aggregate or window, whose keys the view stores; `weighted`: aggregates that merge their change
+//! * `inputs` – the present rows, the former rows and the change of each scan
 //! * `rules` – the change of each kind of node; `restrict`: a plan's rows for some keys only
 //! * `edits` – which stored rows go, and which rows come
 //! * `run` – runs the queries of one refresh; everything else is pure
 mod edits;
+mod inputs;
 mod plans;
 mod restrict;
 mod rules;
@@ -31,7 +33,10 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan},
 };
 
-pub use self::run::{Fit, Refresh};
+pub use self::{
+    inputs::Inputs,
+    run::{Fit, Refresh},
+};
 use self::{
     plans::{column, columns, hash_of, project, with_input},
     restrict::Keys,
@@ -40,7 +45,6 @@ use self::{
 use crate::{
     attempt::Attempt,
     catalog::{
-        changes::input_of,
         definition::{dataset_schema, stored_schema},
         time_zone,
     },
@@ -133,7 +137,7 @@ impl Incremental {
     /// Only what building a plan can raise.
     pub fn lookups(&self) -> PlanResult<LogicalPlan> {
         let by_keys = |rows: &LogicalPlan, keys: &[Expr]| Keys::none(rows, keys)?.restrict(rows, keys);
-        let plan = self.changing.clone().transform_up(|node| {
+        let plan = inputs::with_expired(self.changing.clone())?.transform_up(|node| {
             let Some((input, keys)) = rules::keyed_input(&node) else { return Ok(Transformed::no(node)) };
             let input = by_keys(input, &keys)?;
             with_input(node, input).map(Transformed::yes)
@@ -151,7 +155,7 @@ fn tables_of(attempt: &Attempt, plan: &LogicalPlan) -> PlanResult<Vec<Arc<Table>
     let topology = attempt.session().config().get_extension::<Topology>();
     let topology = topology.ok_or_else(|| Error::internal("a view is planned outside a query"))?;
     let mut tables: Vec<Arc<Table>> = Vec::new();
-    for_each_scan(plan, |scan| tables.extend(input_of(scan).cloned()))?;
+    for_each_scan(plan, |scan| tables.extend(inputs::table_of(scan).cloned()))?;
     for table in &tables {
         if topology.state.tables.get(&table.id).is_none_or(|now| now.version != table.version) {
             return Err(Error::unsupported(format!("the query reads a former version of {}", table.name)).into());

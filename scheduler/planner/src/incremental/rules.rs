@@ -55,13 +55,10 @@ pub(super) fn of_join(join: &Join, side: usize, change: LogicalPlan, other: Logi
     project(joined, values)
 }
 
-/// The terms of a change that replaces the rows `old` by the rows `new`.
-pub(super) fn difference(new: LogicalPlan, old: LogicalPlan) -> Result<[LogicalPlan; 2]> {
-    let weighted = |rows: LogicalPlan, weight: i64| {
-        let values = [columns(&rows), vec![lit(weight).alias(WEIGHT)]].concat();
-        project(rows, values)
-    };
-    Ok([weighted(new, 1)?, weighted(old, -1)?])
+/// The change in which each of these rows has this weight.
+pub(super) fn weighted(rows: LogicalPlan, weight: i64) -> Result<LogicalPlan> {
+    let values = [columns(&rows), vec![lit(weight).alias(WEIGHT)]].concat();
+    project(rows, values)
 }
 
 /// The distinct values of some expressions in the rows of changes.

@@ -1,14 +1,12 @@
 //! Runs the queries of one incremental refresh. A refusal is an `Unsupported` whose message is the reason for a full one.
 //!
 //! Keys and the view's own change are collected here, so that each query is planned with their exact number.
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use ancho_common::{
     alter::VIEW_HASH,
     error::{Error, ErrorKind, Result},
-    ids::TableId,
     plan::{fitting::Fitting, profile::Profile},
-    tree::Tree,
 };
 use ancho_control::state::Table;
 use arrow::{
@@ -18,10 +16,7 @@ use arrow::{
     error::ArrowError,
 };
 use datafusion::{
-    common::{
-        JoinType, NullEquality,
-        tree_node::{Transformed, TransformedResult},
-    },
+    common::{JoinType, NullEquality},
     datasource::provider_as_source,
     execution::SendableRecordBatchStream,
     logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder},
@@ -33,6 +28,7 @@ use parking_lot::Mutex;
 use super::{
     Incremental,
     edits::{Edits, distinct, typed},
+    inputs::Inputs,
     plans::{aggregate, column, columns, filter, hash_of, held, project, union, with_input, with_inputs},
     restrict::Keys,
     rules,
@@ -41,10 +37,7 @@ use super::{
 };
 use crate::{
     attempt::Attempt,
-    catalog::{
-        changes::{TableChanges, WEIGHT, input_of},
-        table::AnchoTable,
-    },
+    catalog::{changes::WEIGHT, table::AnchoTable},
     refusal::{PlanError, PlanResult},
 };
 
@@ -67,7 +60,7 @@ pub struct Refresh {
 }
 
 impl Incremental {
-    /// What brings `view` from the former versions of the tables that have `changes` to the present ones.
+    /// What brings `view` from the former rows of its tables to the present ones.
     ///
     /// # Errors
     /// `Unsupported`, with the reason, if this change needs a full refresh; those of the queries.
@@ -75,11 +68,11 @@ impl Incremental {
         &'a self,
         attempt: &'a Attempt,
         view: &'a Arc<Table>,
-        changes: &'a BTreeMap<TableId, TableChanges>,
+        inputs: &'a Inputs,
         fit: Fit<'a>,
     ) -> BoxFuture<'a, PlanResult<Refresh>> {
         Box::pin(async move {
-            let run = Run { query: self, attempt, view, changes, fit, profiles: Mutex::default() };
+            let run = Run { query: self, attempt, view, inputs, fit, profiles: Mutex::default() };
             let edits = match (run.change(&self.changing).await?, &self.top) {
                 (None, _) => run.no_edits()?,
                 (Some(change), None) => run.edit_rows(change).await?,
@@ -107,7 +100,7 @@ struct Run<'a> {
     query: &'a Incremental,
     attempt: &'a Attempt,
     view: &'a Arc<Table>,
-    changes: &'a BTreeMap<TableId, TableChanges>,
+    inputs: &'a Inputs,
     fit: Fit<'a>,
     /// One for each query.
     profiles: Mutex<Vec<Arc<Profile>>>,
@@ -118,8 +111,7 @@ impl Run<'_> {
     fn change<'b>(&'b self, node: &'b LogicalPlan) -> BoxFuture<'b, PlanResult<Option<LogicalPlan>>> {
         Box::pin(async move {
             if let LogicalPlan::TableScan(scan) = node {
-                let changes = input_of(scan).and_then(|table| self.changes.get(&table.id));
-                return Ok(changes.map(|changes| changes.changed_rows(scan)).transpose()?);
+                return Ok(self.inputs.change(self.attempt, scan)?);
             }
             let mut below = Vec::new();
             for input in node.inputs() {
@@ -186,19 +178,11 @@ impl Run<'_> {
 
     /// The terms of a change that computes both the new and the old rows of a plan.
     fn anew(&self, rows: LogicalPlan) -> PlanResult<Vec<LogicalPlan>> {
-        Ok(rules::difference(rows.clone(), self.old(rows)?)?.into())
+        Ok(vec![rules::weighted(rows.clone(), 1)?, rules::weighted(self.old(rows)?, -1)?])
     }
 
-    /// The plan over the former versions.
     fn old(&self, plan: LogicalPlan) -> PlanResult<LogicalPlan> {
-        let replaced = plan.transform_up(|node| {
-            let LogicalPlan::TableScan(scan) = &node else { return Ok(Transformed::no(node)) };
-            match input_of(scan).and_then(|table| self.changes.get(&table.id)) {
-                Some(changes) => changes.old_rows(scan).map(Transformed::yes),
-                None => Ok(Transformed::no(node)),
-            }
-        });
-        Ok(replaced.data()?)
+        Ok(self.inputs.former(self.attempt, plan)?)
     }
 
     /// The values of expressions in the rows of changes; `None` if these have no rows.
@@ -311,7 +295,7 @@ impl Run<'_> {
     async fn stream(&self, plan: LogicalPlan) -> PlanResult<SendableRecordBatchStream> {
         let profile = Arc::<Profile>::default();
         self.profiles.lock().push(Arc::clone(&profile));
-        self.attempt.stream_analyzed(plan, profile).await
+        self.attempt.stream_analyzed(self.inputs.present(self.attempt, plan)?, profile).await
     }
 
     async fn collect(&self, plan: LogicalPlan) -> PlanResult<RecordBatch> {

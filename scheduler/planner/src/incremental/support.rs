@@ -15,8 +15,10 @@ use datafusion::{
     logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan, Volatility, Window, WindowFrameUnits},
 };
 
-use super::rules::{keyed_input, outer_side, unaliased};
-use crate::catalog::{changes::input_of, federation::DatasetTable};
+use super::{
+    inputs::table_of,
+    rules::{keyed_input, outer_side, unaliased},
+};
 
 /// Deriving a change recurses, and repeats parts of the plan.
 const MAX_DEPTH: usize = 128;
@@ -102,11 +104,8 @@ fn check_node(node: &LogicalPlan) -> Result<()> {
     match node {
         LogicalPlan::Limit(_) => refuse("has LIMIT or OFFSET"),
         _ if node.fetch()?.is_some() => refuse("has LIMIT or OFFSET"),
-        LogicalPlan::TableScan(scan) if DatasetTable::of(scan).is_some() => {
-            refuse(&format!("reads {}, which hides expired rows or reads its source", scan.table_name))
-        }
-        LogicalPlan::TableScan(scan) if input_of(scan).is_none() => {
-            refuse(&format!("reads {}, which is not a stored table", scan.table_name))
+        LogicalPlan::TableScan(scan) if table_of(scan).is_none() => {
+            refuse(&format!("reads {} from outside the cluster's tables", scan.table_name))
         }
         LogicalPlan::RecursiveQuery(_) => refuse("is recursive"),
         LogicalPlan::Aggregate(groups) if groups.group_expr.iter().any(|key| matches!(key, Expr::GroupingSet(_))) => {
@@ -192,7 +191,7 @@ fn positions<'a>(values: impl Iterator<Item = &'a Expr>, schema: &DFSchema) -> V
 /// Whether no two rows agree in the columns at these positions.
 fn is_unique(plan: &LogicalPlan, known: &[usize]) -> bool {
     match plan {
-        LogicalPlan::TableScan(scan) => input_of(scan).is_some_and(|table| {
+        LogicalPlan::TableScan(scan) => table_of(scan).is_some_and(|table| {
             let is_known = |name: &String| known.iter().any(|at| plan.schema().field(*at).name() == name);
             !table.primary_key.is_empty() && !keeps_repeats(&table.params) && table.primary_key.iter().all(is_known)
         }),

@@ -11,13 +11,14 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::{
     attempt::Attempt,
     catalog::changes::TableChanges,
+    incremental::Inputs,
     refusal::{PlanError, PlanResult},
 };
 use futures::future::BoxFuture;
 
 use super::{
     graph, input_indexes, plan,
-    state::{Maintenance, basis_of, fit, obstacle, reason, report_of},
+    state::{Maintenance, basis_of, fit, obstacle, reason, report_of, unexpired},
 };
 use crate::{
     context::StatementContext,
@@ -105,7 +106,7 @@ async fn refresh(
         Ok(found) if visible(&view.schema.0).fields() == planned.columns.fields() => found,
         _ => return declined(changed_meaning),
     };
-    let basis = basis_of(incremental, view);
+    let basis = basis_of(attempt, incremental, view)?;
     if basis.meaning != former.meaning {
         return declined(changed_meaning);
     }
@@ -128,7 +129,12 @@ async fn refresh(
     if changed > FEW_ROWS.max(all / MAX_CHANGED_SHARE) {
         return declined("over a tenth of the rows changed");
     }
-    let done = incremental.refresh(attempt, view, &changes, &fit).await?;
+    let (then, now) = (unexpired(incremental, former.at_micros)?, unexpired(incremental, basis.at_micros)?);
+    if !now.is_empty() && basis.at_micros < former.at_micros {
+        return declined("the clock went back, so expired rows return");
+    }
+    let unexpired = then.into_iter().zip(now.into_values()).map(|((id, then), now)| (id, (then, now))).collect();
+    let done = incremental.refresh(attempt, view, &Inputs { changes, unexpired }, &fit).await?;
     let report =
         RefreshReport { rows_changed: Some(changed), rows_read: Some(done.rows_read), ..report_of(incremental) };
     let (inputs, basis, report) = (Some(graph::versions(state, spec)), Some(basis), Some(report));

@@ -1,15 +1,18 @@
 //! What a full refresh stores for the incremental ones after it: the hidden columns, and the versions that it read.
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     alter::visible,
     error::{Error, ErrorKind, Result},
+    ids::TableId,
     release::ClusterVersion,
     spec::{DatasetSpec, query::RefreshMethod},
 };
+use ancho_connectors::filters;
 use ancho_control::state::{ClusterState, RefreshReport, Table};
 use ancho_planner::{attempt::Attempt, catalog::changes::TableVersion, incremental::Incremental, refusal::PlanError};
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
+use chrono::DateTime;
 use datafusion::{
     common::ScalarValue,
     logical_expr::{Expr, LogicalPlan, Projection, lit},
@@ -18,7 +21,7 @@ use datafusion::{
 use super::plan::Planned;
 use crate::{
     context::StatementContext,
-    datasets::{checkpoint::Basis, origin::digest},
+    datasets::{checkpoint::Basis, federation::started, origin::digest},
     write::in_columns,
 };
 
@@ -94,7 +97,11 @@ impl Maintenance {
                 let is_private = |input: &Arc<Table>| {
                     state.draft(input.id).is_some() || staged.keys().any(|id| input.partitions.contains_key(id))
                 };
-                (rows, (!found.tables().iter().any(is_private)).then(|| basis_of(found, table)), report)
+                (
+                    rows,
+                    Some(basis_of(attempt, found, table)?).filter(|_| !found.tables().iter().any(is_private)),
+                    report,
+                )
             }
             Err(reason) => {
                 (without_state(query, table)?, None, RefreshReport { reason: Some(reason), ..RefreshReport::default() })
@@ -136,9 +143,22 @@ fn hidden_of(table: &Table) -> &[FieldRef] {
 }
 
 /// That of `view` after a refresh by this plan.
-pub(super) fn basis_of(incremental: &Incremental, view: &Table) -> Basis {
+pub(super) fn basis_of(attempt: &Attempt, incremental: &Incremental, view: &Table) -> Result<Basis> {
     let inputs = incremental.tables().iter().map(|table| TableVersion::of(table)).collect();
-    Basis { view: view.id, meaning: digest([incremental.meaning()]), inputs }
+    let mut meaning = vec![incremental.meaning().to_owned()];
+    meaning.extend(unexpired(incremental, 0)?.values().map(Expr::to_string));
+    let at_micros = started(attempt.session()).timestamp_micros();
+    Ok(Basis { view: view.id, meaning: digest(meaning), inputs, at_micros })
+}
+
+/// The rows that have not expired at a time, of each table with a retention period.
+pub(super) fn unexpired(incremental: &Incremental, at_micros: i64) -> Result<BTreeMap<TableId, Expr>> {
+    let (mut conditions, at) = (BTreeMap::new(), DateTime::from_timestamp_micros(at_micros).unwrap_or_default());
+    for table in incremental.tables() {
+        let Some(dataset) = &table.dataset else { continue };
+        conditions.extend(filters::unexpired(&dataset.spec()?, &table.schema.0, at)?.map(|rows| (table.id, rows)));
+    }
+    Ok(conditions)
 }
 
 pub(super) fn report_of(incremental: &Incremental) -> RefreshReport {
