@@ -32,6 +32,8 @@ mod iceberg;
 mod kafka;
 #[cfg(any(feature = "delta", feature = "iceberg"))]
 mod lake;
+#[cfg(feature = "kafka")]
+mod messages;
 #[cfg(feature = "mongodb")]
 mod mongo;
 #[cfg(feature = "mysql")]
@@ -40,6 +42,8 @@ mod mysql;
 mod postgres;
 #[doc(hidden)]
 pub mod push;
+#[cfg(feature = "cdc")]
+mod schema_registry;
 #[cfg(any(feature = "postgres", feature = "mysql", feature = "flightsql"))]
 mod sql;
 pub mod table;

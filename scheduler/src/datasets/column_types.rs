@@ -6,11 +6,12 @@ use ancho_common::{
     source::{Location, remote::mapping},
     spec::{DatasetSpec, SourceSpec},
     storable::INTERVAL,
+    text_types::TextType,
 };
 use ancho_control::state::ClusterState;
 use ancho_planner::{catalog::definition::dataset_schema, options::PlanOptions};
 use ancho_sources::declared;
-use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use datafusion::execution::SessionState;
 
 use crate::{
@@ -39,6 +40,7 @@ pub(super) fn check_version(state: &ClusterState, source: &SourceSpec) -> Result
 
 /// Resolves the declared types of a remote table, and records them for its connector.
 pub(super) async fn settle(engine: &StatementContext, spec: &mut DatasetSpec) -> Result<()> {
+    let is_topic = spec.is_topic();
     let Location::Remote(remote) = &mut spec.source.from else { return Ok(()) };
     let written = mapping::written_types(remote)?;
     if written.is_empty() {
@@ -46,6 +48,10 @@ pub(super) async fn settle(engine: &StatementContext, spec: &mut DatasetSpec) ->
     }
     let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?;
     for (name, sql) in written {
+        if let Some(text_type) = text_type(&sql).filter(|_| is_topic) {
+            mapping::declare_text(remote, &name, text_type)?;
+            continue;
+        }
         let data_type = match declared_field(attempt.session(), &name, &sql).await {
             Ok(field) => with_plain_strings(field.data_type()),
             Err(error) => arrow_type(&sql)
@@ -64,6 +70,17 @@ pub(super) fn stored(spec: &DatasetSpec, source: &Schema) -> Result<SchemaRef> {
     let params = &spec.acceleration.params;
     let Some(remote) = spec.source.remote_table() else { return dataset_schema(source, params) };
     let source = declared::schema(remote, source);
+    if spec.is_topic() {
+        let marked = |field: &FieldRef| -> Field {
+            let (own, stored) = (source.field_with_name(field.name()).ok(), field.as_ref().clone());
+            match own.and_then(TextType::of) {
+                Some(text_type) => text_type.mark(stored),
+                None => stored,
+            }
+        };
+        let fields: Vec<Field> = dataset_schema(&source, params)?.fields().iter().map(marked).collect();
+        return Ok(Arc::new(Schema::new(fields)));
+    }
     if !mapping::has_native_types(remote) && remote.kind() != ancho_common::source::remote::kind::RemoteKind::FlightSql
     {
         return dataset_schema(&source, params);
@@ -76,6 +93,14 @@ pub(super) fn stored(spec: &DatasetSpec, source: &Schema) -> Result<SchemaRef> {
         }
     }
     Ok(Arc::new(Schema::new(fields)))
+}
+
+fn text_type(sql: &str) -> Option<TextType> {
+    match sql.trim().to_ascii_uppercase().as_str() {
+        "JSON" | "JSONB" => Some(TextType::Json),
+        "UUID" => Some(TextType::Uuid),
+        _ => None,
+    }
 }
 
 /// The strings that connectors read.

@@ -1,5 +1,7 @@
 //! JSON objects, one after the other or in one array. Each object is a row, and its keys are the columns.
 mod arrays;
+#[doc(hidden)]
+pub mod messages;
 mod records;
 mod shape;
 pub(crate) mod sieve;

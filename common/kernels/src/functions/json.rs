@@ -1,6 +1,10 @@
 //! Validates a JSON text and finds the value at a path in one pass, without allocating.
 
+mod members;
+
 use std::ops::Range;
+
+pub use self::members::members;
 
 const MAX_DEPTH: usize = 64;
 

@@ -1,4 +1,4 @@
-//! Confluent's schema registry and its framing: a zero byte, the ID of the schema, and an Avro datum.
+//! Events in the schema registry's wire format, rewritten as JSON.
 use std::{collections::HashMap, sync::Arc};
 
 use ancho_common::{
@@ -7,11 +7,12 @@ use ancho_common::{
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
-use serde::Deserialize;
-use serde_json::Value;
 
 use super::avro::AvroSchema;
-use crate::http::Api;
+use crate::{
+    http::Api,
+    schema_registry::{Registered, unframed},
+};
 
 const CACHED_SCHEMAS: usize = 256;
 
@@ -20,14 +21,6 @@ pub(super) struct Registry {
     api: Option<Api>,
     url_key: String,
     schemas: Mutex<HashMap<u32, Arc<AvroSchema>>>,
-}
-
-#[derive(Deserialize)]
-struct Registered {
-    schema: String,
-    #[serde(rename = "schemaType")]
-    format: Option<String>,
-    references: Option<Vec<Value>>,
 }
 
 impl Registry {
@@ -46,10 +39,9 @@ impl Registry {
 
     pub(super) async fn decode(&self, framed: &[u8]) -> Result<Bytes> {
         let api = self.api.as_ref().ok_or_else(|| Error::invalid(format!("Avro needs `{}`", self.url_key)))?;
-        let Some((&[0, a, b, c, d], datum)) = framed.split_first_chunk::<5>() else {
+        let Some((id, datum)) = unframed(framed) else {
             return Err(Error::invalid("expected a zero byte and the ID of a schema before the Avro data"));
         };
-        let id = u32::from_be_bytes([a, b, c, d]);
         let known = self.schemas.lock().get(&id).cloned();
         if let Some(schema) = known {
             return schema.to_json(datum);
@@ -67,13 +59,11 @@ impl Registry {
 }
 
 async fn fetch(api: &Api, id: u32) -> Result<AvroSchema> {
-    // The usual advice names the parameters of HTTP sources.
-    let body = api.get(format!("/schemas/ids/{id}"), "").await.map_err(|error| match error.kind {
+    let found = Registered::fetch(api, format!("/schemas/ids/{id}")).await.map_err(|error| match error.kind {
         ErrorKind::NotFound => Error::invalid(error.message),
         _ => error,
     })?;
-    let found: Registered = serde_json::from_slice(&body).map_err(|_| Error::invalid("the response has no schema"))?;
-    if found.format.is_some_and(|format| format != "AVRO") || found.references.is_some_and(|all| !all.is_empty()) {
+    if found.format() != "AVRO" || found.references.is_some_and(|all| !all.is_empty()) {
         return Err(Error::invalid("only Avro schemas without references to others are supported"));
     }
     AvroSchema::parse(&found.schema)

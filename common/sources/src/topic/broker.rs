@@ -6,7 +6,7 @@ use ancho_common::{
         Remote,
         kafka::position::{Extent, Range},
         mapping::has_columns,
-        messages::MessageOptions,
+        messages::OnBad,
     },
 };
 use ancho_macros::async_trait;
@@ -111,7 +111,7 @@ impl Topic for Broker {
         if has_columns(&self.0) {
             return Ok(messages::columns(&self.0, &[], &RESERVED).await?.unwrap_or_default());
         }
-        Ok(if MessageOptions::resolve(&self.0)?.keeps_bad { messages::error_columns().to_vec() } else { Vec::new() })
+        Ok(if OnBad::of(&self.0) == OnBad::Keep { messages::error_columns().to_vec() } else { Vec::new() })
     }
 
     async fn before_bad_message(&self, scan: &Scan) -> Result<Option<(Vec<Range>, Error)>> {

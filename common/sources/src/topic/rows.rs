@@ -1,11 +1,12 @@
 //! The rows of a topic's messages: the decoded values beside the columns that come from Kafka's record.
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
     source::remote::{
         Remote,
         kafka::{HEADERS, KEY, OFFSET, PARTITION, TIMESTAMP},
+        messages::OnBad,
     },
 };
 use arrow::{
@@ -98,6 +99,7 @@ pub(super) struct Rows {
     keeps_tombstones: bool,
     needs_key: bool,
     has_text_key: bool,
+    skips_bad: bool,
 }
 
 impl Rows {
@@ -116,6 +118,7 @@ impl Rows {
             schema: Arc::clone(&scan.schema),
             values: Decoded { decoder: Decoder::new(remote, columns.clone())?, columns },
             keys,
+            skips_bad: OnBad::of(remote) == OnBad::Skip,
             keeps_tombstones: !scan.primary_key.is_empty(),
             needs_key: scan.primary_key.iter().any(|name| name == KEY),
             has_text_key: scan.schema.field_with_name(KEY).is_ok_and(|field| field.data_type().is_string()),
@@ -128,36 +131,46 @@ impl Rows {
             records.iter().partition(|record| record.value.is_some());
         tombstones.retain(|_| self.keeps_tombstones);
         let (mut batches, mut bad) = (Vec::new(), Vec::new());
-        for (records, decoded) in [(live, Some(&self.values)), (tombstones, self.keys.as_ref())] {
-            if records.is_empty() {
-                continue;
-            }
-            let mut faults = Vec::from_iter(self.bad_key(&records));
-            let mut columns = Vec::new();
-            if let Some(Decoded { decoder, columns: fields }) = decoded {
-                let bytes: Vec<Option<&[u8]>> =
-                    records.iter().map(|record| record.value.as_deref().or(record.key.as_deref())).collect();
-                match decoder.decode(&bytes).boxed().await? {
-                    Ok(arrays) => columns.extend(fields.iter().map(|field| field.name().as_str()).zip(arrays)),
-                    Err(fault) => faults.push(fault),
+        for (mut records, decoded) in [(live, Some(&self.values)), (tombstones, self.keys.as_ref())] {
+            while !records.is_empty() {
+                let mut faults = self.bad_keys(&records);
+                let mut columns = Vec::new();
+                if let Some(Decoded { decoder, columns: fields }) = decoded {
+                    let bytes: Vec<Option<&[u8]>> =
+                        records.iter().map(|record| record.value.as_deref().or(record.key.as_deref())).collect();
+                    match decoder.decode(&bytes).boxed().await? {
+                        Ok(arrays) => columns.extend(fields.iter().map(|field| field.name().as_str()).zip(arrays)),
+                        Err(found) => faults.extend(found),
+                    }
                 }
-            }
-            if faults.is_empty() {
-                batches.push(self.batch(&records, &columns)?);
-            }
-            for fault in faults {
-                let record = records[fault.index];
-                bad.push((record.offset, fault.at(&self.topic, record.partition, record.offset)));
+                let Some(first) = faults.iter().min_by_key(|fault| fault.index) else {
+                    batches.push(self.batch(&records, &columns)?);
+                    break;
+                };
+                let (partition, offset) = (records[first.index].partition, records[first.index].offset);
+                if !self.skips_bad {
+                    bad.push((offset, first.at(&self.topic, partition, offset)));
+                    break;
+                }
+                let skipped: BTreeSet<i64> = faults.iter().map(|fault| records[fault.index].offset).collect();
+                tracing::warn!(
+                    topic = self.topic,
+                    partition,
+                    offsets = ?skipped,
+                    first_cause = first.cause,
+                    "bad messages are skipped"
+                );
+                records.retain(|record| !skipped.contains(&record.offset));
             }
         }
         Ok(bad.into_iter().min_by_key(|(offset, _)| *offset).map_or(Ok(batches), Err))
     }
 
-    fn bad_key(&self, records: &[&ConsumerRecord]) -> Option<BadMessage> {
+    fn bad_keys(&self, records: &[&ConsumerRecord]) -> Vec<BadMessage> {
         if !self.keeps_tombstones && !self.has_text_key {
-            return None;
+            return Vec::new();
         }
-        records.iter().enumerate().find_map(|(index, record)| {
+        let bad = records.iter().enumerate().filter_map(|(index, record)| {
             let cause = match &record.key {
                 None if self.needs_key || (record.value.is_none() && self.keys.is_some()) => {
                     "it has no key, which the primary key needs"
@@ -165,8 +178,9 @@ impl Rows {
                 Some(key) if self.has_text_key && str::from_utf8(key).is_err() => "its key is not UTF-8 text",
                 _ => return None,
             };
-            Some(BadMessage { index, cause: cause.to_owned() })
-        })
+            Some(BadMessage { index, cause: cause.to_owned(), can_be_kept: false })
+        });
+        bad.collect()
     }
 
     fn batch(&self, records: &[&ConsumerRecord], decoded: &[(&str, ArrayRef)]) -> Result<RecordBatch> {

@@ -2,12 +2,13 @@
 //!
 //! A connector sees only its [`Remote`], so `columns` and `unsupported_type_action` are recorded in `params` too, under
 //! keys that a spec cannot write. All of them need cluster version 3.
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field};
 
 use super::{Problem, Remote};
 use crate::{
     runtime::error::{Error, Result},
     table::source::Secret,
+    values::text_types::TextType,
 };
 
 pub const VALUE_ACTION: &str = "unsupported_value_action";
@@ -16,6 +17,8 @@ const TYPE_ACTION: &str = "unsupported_type_action";
 const WRITTEN_TYPE: &str = "written_type.";
 /// With a column's position and name: its Arrow type.
 const COLUMN_TYPE: &str = "column_type.";
+/// With a column's name: `JSON` or `UUID`, which its Arrow type does not tell. Only topics have it.
+const TEXT_TYPE: &str = "text_type.";
 /// With a column's name: its numbers have outgrown their default type.
 const WIDE_COLUMN: &str = "wide_column.";
 
@@ -62,7 +65,7 @@ impl Remote {
 
 fn is_shared(key: &str) -> bool {
     [VALUE_ACTION, TYPE_ACTION].contains(&key)
-        || [WRITTEN_TYPE, COLUMN_TYPE, WIDE_COLUMN].iter().any(|prefix| key.starts_with(prefix))
+        || [WRITTEN_TYPE, COLUMN_TYPE, TEXT_TYPE, WIDE_COLUMN].iter().any(|prefix| key.starts_with(prefix))
 }
 
 pub(super) fn is_used(remote: &Remote) -> bool {
@@ -152,6 +155,26 @@ pub fn declare(remote: &mut Remote, name: &str, data_type: &DataType) -> Result<
     remote.params.remove(&column_key(WRITTEN_TYPE, position, name));
     remote.params.insert(column_key(COLUMN_TYPE, position, name), stored);
     Ok(())
+}
+
+/// As [`declare`], for a `JSON` or `UUID` column.
+pub fn declare_text(remote: &mut Remote, name: &str, text_type: TextType) -> Result<()> {
+    remote.params.insert(format!("{TEXT_TYPE}{name}"), Secret::new(text_type.name()));
+    declare(remote, name, &DataType::Utf8View)
+}
+
+/// As [`declared_types`], with the marks of `JSON` and `UUID`.
+#[must_use]
+pub fn declared_fields(remote: &Remote) -> Vec<Field> {
+    let field = |(name, data_type): (String, DataType)| {
+        let stored = remote.params.get(&format!("{TEXT_TYPE}{name}"));
+        let field = Field::new(name, data_type, true);
+        match [TextType::Json, TextType::Uuid].into_iter().find(|own| stored == Some(&Secret::new(own.name()))) {
+            Some(text_type) => text_type.mark(field),
+            None => field,
+        }
+    };
+    declared_types(remote).into_iter().map(field).collect()
 }
 
 fn parse(stored: &Secret) -> Option<DataType> {

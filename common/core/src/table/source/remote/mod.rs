@@ -19,6 +19,8 @@ pub mod localpod;
 #[doc(hidden)]
 pub mod mapping;
 #[doc(hidden)]
+pub mod messages;
+#[doc(hidden)]
 pub mod mongodb;
 pub mod mysql;
 pub mod postgres;

@@ -1,0 +1,16 @@
+//! Avro's binary encoding, read into Arrow.
+//!
+//! * `schema` – the types of a schema; `input` – the encoding of plain values
+//! * `arrays` – values that go directly into an array; `json` – the others, as JSON text
+//! * `records` – which field takes which way
+mod arrays;
+mod input;
+mod json;
+mod records;
+mod schema;
+
+pub(super) use self::{
+    json::to_json,
+    records::{add_columns, read},
+    schema::Schema,
+};

@@ -1,0 +1,124 @@
+//! The columns of a topic's messages: declared, taken from Avro schemas, or inferred from a sample of JSON.
+use ancho_common::{
+    convert::{common_type, find_name},
+    error::{Error, Result},
+    files::jsonl::messages as objects,
+    source::remote::{Remote, mapping, messages::{MessageOptions, OnBad}},
+    text_types::TextType,
+};
+use arrow::datatypes::{DataType, Field};
+
+use super::{
+    avro,
+    formats::{Formats, Sorted},
+    schemas::Encoding,
+};
+
+/// The most that a sample should have.
+pub(crate) const SAMPLE_MESSAGES: usize = 10_000;
+pub(crate) const SAMPLE_BYTES: usize = 16 << 20;
+/// Further fields go to [`EXTRA`].
+const MAX_INFERRED: usize = 1000;
+
+/// The fields that have no column.
+pub(super) const EXTRA: &str = "_extra";
+pub(super) const WHOLE: &str = "_message";
+/// Why a message that is kept is bad, and its bytes.
+pub(super) const ERROR: &str = "_error";
+pub(super) const RAW: &str = "_raw";
+
+fn json(name: &str) -> Field {
+    TextType::Json.mark(Field::new(name, DataType::Utf8View, true))
+}
+
+/// The columns that keep a bad message.
+pub(crate) fn error_columns() -> [Field; 2] {
+    [Field::new(ERROR, DataType::Utf8View, true), Field::new(RAW, DataType::Binary, true)]
+}
+
+/// The columns of a new table, without the `reserved` names. `None` if the topic is empty and nothing else tells.
+///
+/// # Errors
+/// No message of the sample can be decoded, or the registry does not answer.
+pub(crate) async fn columns(remote: &Remote, sample: &[&[u8]], reserved: &[&str]) -> Result<Option<Vec<Field>>> {
+    let options = MessageOptions::resolve(remote)?;
+    let formats = Formats::new(remote, &options)?;
+    let mut fields = if mapping::has_columns(remote) {
+        mapping::declared_fields(remote)
+    } else {
+        let Some(mut fields) = inferred(remote, &formats, sample).await? else { return Ok(None) };
+        fields.truncate(MAX_INFERRED);
+        fields
+    };
+    fields.retain(|field| !reserved.iter().chain(&[EXTRA, ERROR, RAW]).any(|name| *name == field.name().as_str()));
+    match fields.iter().find(|field| field.name() == WHOLE).map(|field| field.data_type().is_string()) {
+        Some(true) => {}
+        Some(false) => return Err(Error::invalid(format!("column {WHOLE} has the whole message: declare JSON or TEXT"))),
+        None => fields.push(json(EXTRA)),
+    }
+    if options.on_bad == OnBad::Keep {
+        fields.extend(error_columns());
+    }
+    Ok(Some(fields))
+}
+
+async fn inferred(remote: &Remote, formats: &Formats, sample: &[&[u8]]) -> Result<Option<Vec<Field>>> {
+    let schema = match (&formats.given, &formats.registry) {
+        (None, Some(registry)) if sample.is_empty() => registry.latest(remote.target()).await?,
+        (given, _) => given.clone(),
+    };
+    let mut fields = Vec::new();
+    if let Some(schema) = schema {
+        avro::add_columns(&schema, &mut fields);
+    } else if sample.is_empty() {
+        return Ok(None);
+    } else {
+        let values: Vec<Option<&[u8]>> = sample.iter().copied().map(Some).collect();
+        fields = of_sample(formats.sort(&values).await?).map_err(|cause| {
+            Error::invalid(format!(
+                "no message of the sample from topic {} is JSON or Avro, so its columns are unknown. Of the first: \
+                 {cause}. To store each message as text, declare the column {WHOLE} as TEXT",
+                remote.target()
+            ))
+        })?;
+    }
+    fields.retain(|field| !["", WHOLE].contains(&field.name().as_str()) && !field.name().starts_with("__ancho_"));
+    Ok(Some(if fields.is_empty() { vec![json(WHOLE)] } else { fields }))
+}
+
+/// Fails with what is wrong with the first message, if all are bad.
+fn of_sample(Sorted { mut groups, mut bad }: Sorted<'_>) -> Result<Vec<Field>, String> {
+    // A column has the name that the oldest schema gives it, since only newer ones know the other names.
+    groups.sort_by_key(|group| group.id);
+    let (mut fields, mut texts, mut has_avro) = (Vec::new(), Vec::new(), false);
+    for group in &groups {
+        if let Encoding::Avro(schema) = &group.encoding {
+            avro::add_columns(schema, &mut fields);
+            has_avro = true;
+            continue;
+        }
+        for (row, data) in group.rows.iter().zip(&group.data) {
+            match objects::text(data).and_then(|text| objects::check_sample(text).map(|()| text)) {
+                Ok(text) => texts.push(text),
+                Err(cause) => bad.push((*row, cause)),
+            }
+        }
+    }
+    if !has_avro && texts.is_empty() {
+        return Err(bad.into_iter().min().unwrap_or_default().1);
+    }
+    let known = fields.len();
+    for new in objects::infer(&texts) {
+        match find_name(fields[..known].iter().map(|field| field.name().as_str()), new.name()) {
+            // JSON spells the values of most Avro types as strings, so only numbers are widened.
+            Some(at) if fields[at].data_type().is_numeric() => {
+                if let Some(common) = common_type(fields[at].data_type(), new.data_type()) {
+                    fields[at].set_data_type(common);
+                }
+            }
+            Some(_) => {}
+            None => fields.push(new),
+        }
+    }
+    Ok(fields)
+}

@@ -1,0 +1,116 @@
+//! The schemas that messages name by their ID: fetched from the registry, and cached for the process.
+use std::{
+    collections::HashMap,
+    sync::{Arc, LazyLock},
+    time::{Duration, Instant},
+};
+
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    source::remote::{Remote, schema_registry},
+};
+use parking_lot::Mutex;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use super::avro::Schema;
+use crate::{
+    http::Api,
+    schema_registry::{Reference, Registered},
+};
+
+const CACHED_SCHEMAS: usize = 1024;
+/// An ID keeps its schema, but another registry may take over the URL.
+const CACHE_TIME: Duration = Duration::from_secs(60);
+const MAX_REFERENCES: usize = 100;
+const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+
+/// By the registry's URL and the ID.
+static CACHE: LazyLock<Mutex<HashMap<(String, u32), (Instant, Encoding)>>> = LazyLock::new(Mutex::default);
+
+/// How the data of a message is written.
+#[derive(Clone)]
+pub(super) enum Encoding {
+    Json,
+    Avro(Arc<Schema>),
+}
+
+/// The encoding of a schema's messages, or why they are bad.
+pub(super) type Found = Result<Encoding, String>;
+
+pub(super) struct Registry {
+    api: Api,
+    url: String,
+}
+
+impl Registry {
+    pub(super) fn of(remote: &Remote) -> Result<Option<Self>> {
+        let Some(api) = schema_registry::api(remote)? else { return Ok(None) };
+        Ok(Some(Self { api: Api::of(&api)?, url: api.from }))
+    }
+
+    pub(super) async fn by_id(&self, id: u32) -> Result<Found> {
+        let key = (self.url.clone(), id);
+        let cached = CACHE.lock().get(&key).cloned();
+        if let Some((_, encoding)) = cached.as_ref().filter(|(since, _)| since.elapsed() < CACHE_TIME) {
+            return Ok(Ok(encoding.clone()));
+        }
+        let encoding = match (Box::pin(self.fetch(format!("/schemas/ids/{id}"))).await, cached) {
+            (Ok(Ok(encoding)), _) => encoding,
+            (Ok(Err(cause)), _) => return Ok(Err(format!("schema {id} of the registry: {cause}"))),
+            // An outage of the registry holds up only messages with new schemas.
+            (Err(error), Some((_, encoding))) if error.kind == ErrorKind::Unavailable => encoding,
+            (Err(error), _) if error.kind == ErrorKind::NotFound => {
+                return Ok(Err(format!("the registry has no schema {id}")));
+            }
+            (Err(error), _) => return Err(error.context(&format!("schema {id} of the registry"))),
+        };
+        let mut cache = CACHE.lock();
+        if cache.len() >= CACHED_SCHEMAS {
+            cache.clear();
+        }
+        cache.insert(key, (Instant::now(), encoding.clone()));
+        Ok(Ok(encoding))
+    }
+
+    /// The newest Avro schema for the values of a topic.
+    pub(super) async fn latest(&self, topic: &str) -> Result<Option<Arc<Schema>>> {
+        match Box::pin(self.fetch(format!("/subjects/{topic}-value/versions/latest"))).await {
+            Ok(Ok(Encoding::Avro(schema))) => Ok(Some(schema)),
+            Err(error) if error.kind != ErrorKind::NotFound => Err(error.context("the schema registry")),
+            _ => Ok(None),
+        }
+    }
+
+    async fn fetch(&self, path: String) -> Result<Found> {
+        let own = Registered::fetch(&self.api, path).await?;
+        match own.format() {
+            "AVRO" => {}
+            "JSON" => return Ok(Ok(Encoding::Json)),
+            other => return Ok(Err(format!("the format {other} is not supported"))),
+        }
+        // Depth first, so that each type is defined before it is used.
+        let (mut open, mut texts, mut seen) = (vec![own], Vec::new(), Vec::<Reference>::new());
+        while let Some(last) = open.last_mut() {
+            match last.references.as_mut().and_then(Vec::pop) {
+                None => texts.extend(open.pop().map(|done| done.schema)),
+                Some(reference) if seen.contains(&reference) => {}
+                Some(_) if seen.len() == MAX_REFERENCES => {
+                    return Ok(Err(format!("it refers to more than {MAX_REFERENCES} other schemas")));
+                }
+                Some(reference) => {
+                    open.push(self.referenced(&reference).await?);
+                    seen.push(reference);
+                }
+            }
+        }
+        Ok(Schema::parse(&texts).map(|schema| Encoding::Avro(Arc::new(schema))))
+    }
+
+    async fn referenced(&self, Reference { subject, version }: &Reference) -> Result<Registered> {
+        let path = format!("/subjects/{}/versions/{version}", utf8_percent_encode(subject, UNRESERVED));
+        Registered::fetch(&self.api, path).await.map_err(|error| match error.kind {
+            ErrorKind::NotFound => Error::invalid(error.message),
+            _ => error,
+        })
+    }
+}
