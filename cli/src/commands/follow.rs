@@ -1,4 +1,6 @@
 //! `ancho follow`: makes a catalog of a database's URL and waits for its first copy, or stops following it.
+mod topic;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, IsTerminal, Write},
@@ -29,10 +31,10 @@ const STREAM_RETRY: Duration = Duration::from_secs(15);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The database, as postgres://user:password@host/database, mysql://… or mongodb://…; `-` reads it from standard input
+    /// The database or topic, as postgres://user:password@host/database, mysql://…, mongodb://… or kafka://host/topic; `-` reads it from standard input
     #[arg(value_name = "DATABASE", value_parser = secret)]
     database: Secret,
-    /// Name of the catalog; by default the database's
+    /// Name of the catalog, or of a topic's table; by default the database's or the topic's
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// Schema for the tables; by default they keep theirs
@@ -47,11 +49,14 @@ pub(crate) struct Args {
     /// A parameter of the source, as pg_publication=analytics; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     param: Vec<String>,
+    /// A column of a topic, as price=DECIMAL(10,2), instead of those that are inferred; repeatable
+    #[arg(long, value_name = "NAME=TYPE")]
+    column: Vec<String>,
     /// Only check the server's settings, the user's privileges and the tables
     #[arg(long)]
     check: bool,
-    /// Stop following DATABASE, a URL or a catalog's name, and free its replication slot; the tables keep their rows
-    #[arg(long, conflicts_with_all = ["name", "schema", "include", "exclude", "param", "check"])]
+    /// Stop following DATABASE, a URL or the name of a catalog or of a topic's table, and free its replication slot; the tables keep their rows
+    #[arg(long, conflicts_with_all = ["name", "schema", "include", "exclude", "param", "column", "check"])]
     stop: bool,
     /// With --stop: also drop the catalog and its tables in Ancho
     #[arg(long, requires = "stop")]
@@ -98,6 +103,10 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     if args.stop {
         return stop(&mut connection, &url, args.drop).await;
     }
+    if url.trim_start().to_ascii_lowercase().starts_with("kafka") {
+        return topic::follow(&mut connection, &args, &url, &params).await;
+    }
+    ensure!(args.column.is_empty(), "--column is for topics; the tables of a database have their own columns");
     let body = json!({
         "database": url, "name": args.name, "schema": args.schema, "include": args.include, "exclude": args.exclude,
         "params": params, "check": args.check,

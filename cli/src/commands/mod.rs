@@ -93,7 +93,7 @@ pub enum Command {
 pub(crate) enum AnyCommand {
     #[command(flatten)]
     Released(Extended),
-    /// Copy all tables of a PostgreSQL, MySQL or MongoDB database, and keep them up to date
+    /// Copy all tables of a PostgreSQL, MySQL or MongoDB database, or a Kafka topic, and keep them up to date
     Follow(Box<follow::Args>),
     /// Show the databases that are followed, and the status of their tables
     Catalogs(Box<catalogs::Args>),

@@ -1,5 +1,6 @@
-//! The actions that list catalogs, follow a database by its URL, and stop following it.
+//! The actions that list catalogs, follow a database or a topic by its URL, and stop following it.
 mod password;
+mod topic;
 mod url;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -40,6 +41,8 @@ struct Follow {
     exclude: Vec<String>,
     params: BTreeMap<String, String>,
     check: bool,
+    /// Of a topic: names and SQL types.
+    columns: Vec<(String, String)>,
 }
 
 #[derive(Deserialize)]
@@ -76,6 +79,12 @@ fn describe(state: &ClusterState, catalog: &SourceCatalog) -> Result<Value> {
 pub(super) async fn follow(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let asked: Follow = read("follow", body)?;
     let url = DatabaseUrl::parse(&asked.database)?;
+    if url.is_topic() {
+        return Box::pin(topic::follow(engine, &asked, &url)).await;
+    }
+    if !asked.columns.is_empty() {
+        return Err(Error::invalid("only the columns of a topic can be declared"));
+    }
     // A wrong password must not replace the one in use, so it has another name until it has worked.
     let password = url.literal_password().map(Password::on_trial).transpose()?;
     let trial = asked.spec(&url, password.as_ref().map(Password::reference).as_deref())?;
@@ -131,6 +140,9 @@ impl Follow {
 pub(super) async fn unfollow(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let Unfollow { mut name, drop } = read("unfollow", body)?;
     let (node, state) = (engine.node(), engine.node().linearizable().await?);
+    if let Some(spec) = topic::find(&state, &name)? {
+        return Box::pin(topic::unfollow(engine, spec, drop)).await;
+    }
     if name.contains("://") {
         let location = DatabaseUrl::parse(&name)?.location();
         let found = state.source_catalogs().values().filter(|it| it.spec.description.as_ref() == Some(&location));

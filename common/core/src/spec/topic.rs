@@ -2,7 +2,7 @@
 use super::{dataset::DatasetSpec, settings::keeps_repeats, stored};
 use crate::table::{
     fields::{KeyPath, Problems},
-    source::remote::{kind::RemoteKind, mapping},
+    source::remote::{kafka, kind::RemoteKind, mapping, messages::{ON_BAD_MESSAGE, OnBad}},
 };
 
 impl DatasetSpec {
@@ -13,11 +13,11 @@ impl DatasetSpec {
         self.source.remote().is_some_and(|remote| remote.kind() == RemoteKind::Kafka)
     }
 
-    /// Whether it reads such a topic continuously, instead of on a schedule.
+    /// Whether it reads such a topic continuously, instead of on a schedule or not at all.
     #[doc(hidden)]
     #[must_use]
     pub fn follows_topic(&self) -> bool {
-        self.is_topic() && self.refresh().schedule.is_none()
+        self.is_topic() && self.refresh().schedule.is_none() && !self.source.remote().is_some_and(kafka::is_paused)
     }
 
     pub(super) fn check_topic(&self, path: &KeyPath, problems: &mut Problems) {
@@ -25,7 +25,14 @@ impl DatasetSpec {
             return;
         }
         let (options, acceleration, within) = (self.refresh(), &self.acceleration, path.key("acceleration"));
+        let of_record = [kafka::PARTITION, kafka::OFFSET, kafka::KEY, kafka::TIMESTAMP];
         let refusals = [
+            (
+                self.source.remote().map(OnBad::of) == Some(OnBad::Keep)
+                    && acceleration.primary_key.iter().any(|column| !of_record.contains(&column.as_str())),
+                path.key("params").key(ON_BAD_MESSAGE),
+                "a bad message has no primary key to be kept under: write skip",
+            ),
             (!options.accelerated, within.key("enabled"), "a topic cannot be queried directly: write true"),
             (
                 options.use_source_on_zero_results,

@@ -1,4 +1,4 @@
-//! Takes the password out of a database's URL. The connector reads the rest, and no error here quotes it.
+//! Takes the password out of the URL of a database or a topic. The connector reads the rest, and no error here quotes it.
 //!
 //! The crate `url` refuses MongoDB's lists of hosts, and would encode a reference.
 use std::collections::BTreeMap;
@@ -11,13 +11,13 @@ use ancho_common::{
 pub(super) struct DatabaseUrl<'a> {
     /// The catalog's `from`, and the prefix of its parameters.
     pub(super) connector: &'static str,
-    scheme: &'a str,
-    user: &'a str,
+    pub(super) scheme: &'a str,
+    pub(super) user: &'a str,
     /// Percent-encoded, as it was written.
-    password: &'a str,
-    hosts: &'a str,
-    database: &'a str,
-    query: &'a str,
+    pub(super) password: &'a str,
+    pub(super) hosts: &'a str,
+    pub(super) database: &'a str,
+    pub(super) query: &'a str,
 }
 
 impl<'a> DatabaseUrl<'a> {
@@ -27,7 +27,8 @@ impl<'a> DatabaseUrl<'a> {
             "postgres" | "postgresql" => ("pg", "postgres"),
             "mysql" => ("mysql", scheme),
             "mongodb" | "mongodb+srv" => ("mongodb", scheme),
-            _ => return Err(Error::invalid("the URL must start with postgres://, mysql:// or mongodb://")),
+            "kafka" | "kafka+ssl" => ("kafka", scheme),
+            _ => return Err(Error::invalid("the URL must start with postgres://, mysql://, mongodb:// or kafka://")),
         };
         let (login, address) = rest.rsplit_once('@').unwrap_or(("", rest));
         if login.contains(['/', '?', '#']) {
@@ -42,9 +43,14 @@ impl<'a> DatabaseUrl<'a> {
         let (address, query) = address.split_once('?').unwrap_or((address, ""));
         let (hosts, database) = address.split_once('/').unwrap_or((address, ""));
         if hosts.is_empty() || database.is_empty() || query.contains("password=") {
-            return Err(Error::invalid(format!("write the URL as {scheme}://user:password@host:port/database")));
+            let last = if connector == "kafka" { "topic" } else { "database" };
+            return Err(Error::invalid(format!("write the URL as {scheme}://user:password@host:port/{last}")));
         }
         Ok(Self { connector, scheme, user, password, hosts, database, query })
+    }
+
+    pub(super) fn is_topic(&self) -> bool {
+        self.connector == "kafka"
     }
 
     pub(super) fn literal_password(&self) -> Option<&'a str> {

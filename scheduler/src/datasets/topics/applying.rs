@@ -62,6 +62,16 @@ pub(in crate::datasets) async fn apply(engine: &StatementContext, spec: &Dataset
     Ok(done(spec, Change::Appended.name(), rows))
 }
 
+/// Checks that the topic can be read. If it `samples`, it returns the columns that a new table would get.
+pub(crate) async fn inspect(engine: &StatementContext, mut spec: DatasetSpec, samples: bool) -> Result<Vec<Field>> {
+    column_types::settle(engine, &mut spec).boxed().await?;
+    let topic = topic::open(remote_of(&spec)?)?;
+    let extent = topic.extent().await?;
+    let fields = if samples { topic.columns(&extent, &extent.starts).await? } else { None };
+    let schema = fields.map(|fields| with_metadata(&spec, fields)).transpose()?;
+    Ok(schema.iter().flat_map(|schema| schema.fields().iter()).map(|field| field.as_ref().clone()).collect())
+}
+
 /// Loads a table with `mode: memory` again.
 pub(in crate::datasets) async fn reload(engine: &StatementContext, spec: &DatasetSpec, lost: &Table) -> Result<()> {
     create(engine, spec, Some(lost), true).boxed().await.map(drop)

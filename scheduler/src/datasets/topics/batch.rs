@@ -5,7 +5,7 @@ use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::TableId,
     source::remote::kafka::{
-        ReadOptions,
+        ReadOptions, is_paused,
         position::{Range, TopicPosition},
     },
     spec::DatasetSpec,
@@ -53,6 +53,9 @@ pub(super) async fn next(engine: &StatementContext, id: TableId) -> Result<Loade
     let table = loadable(&state, id)?;
     let spec = &state.effective_spec(&table)?;
     let (remote, expected) = (remote_of(spec)?, state.position(id).map(str::to_owned));
+    if is_paused(remote) {
+        return Ok(Loaded::default());
+    }
     let (topic, options) = (topic::open(remote)?, ReadOptions::of(remote)?);
     let extent = topic.extent().await?;
     let stored = expected.as_deref().and_then(TopicPosition::parse);

@@ -18,7 +18,10 @@ use ancho_common::{
 };
 
 pub(super) use self::applying::{apply, reload};
-pub(crate) use self::leader::{DUTY, run};
+pub(crate) use self::{
+    applying::inspect,
+    leader::{DUTY, run},
+};
 
 fn remote_of(spec: &DatasetSpec) -> Result<&Remote> {
     let remote = spec.source.remote().filter(|_| spec.is_topic());

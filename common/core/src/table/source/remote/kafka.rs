@@ -15,6 +15,7 @@ use crate::{
 const START: &str = "kafka_start";
 const METADATA_COLUMNS: &str = "kafka_metadata_columns";
 pub const ON_LOST_MESSAGES: &str = "kafka_on_lost_messages";
+pub const PAUSED: &str = "kafka_paused";
 
 /// The columns that every table of a topic has.
 pub const PARTITION: &str = "_partition";
@@ -86,6 +87,12 @@ impl ReadOptions {
     }
 }
 
+/// Whether a table that exists gets no further messages.
+#[must_use]
+pub fn is_paused(remote: &Remote) -> bool {
+    remote.params.get(PAUSED) == Some(&Secret::new("true"))
+}
+
 fn is_own_key(key: &str) -> bool {
     [START, METADATA_COLUMNS, ON_LOST_MESSAGES].contains(&key)
 }
@@ -99,6 +106,8 @@ fn problems(remote: &Remote) -> Vec<Problem> {
             value.check()?;
             // A value with references is checked when it is resolved.
             value.resolve_with(|_| None).map_or(Ok(()), |text| ReadOptions::default().set(key, &text))
+        } else if key == PAUSED {
+            rules::Rule::OneOf(&["true", "false"]).check(value)
         } else if is_shared(key) || messages::is_key(key) || debezium::is_ignored(key) {
             Ok(())
         } else {
