@@ -204,6 +204,45 @@ impl Kafka {
         self.run(json!({"command": "start_connect", "connectors": connectors})).await
     }
 
+    /// Avro for a [`Message`] to the mock. With the `id` of a schema, it is in the registry's wire format.
+    #[doc(hidden)]
+    pub async fn avro(&mut self, schema: &Value, id: Option<u32>, value: Value) -> Result<String> {
+        let reply = self.ask(json!({"command": "avro", "schema": schema, "id": id, "value": value})).await?;
+        Ok(serde_json::from_str(&reply)?)
+    }
+
+    /// Kills a real broker, and starts it again.
+    #[doc(hidden)]
+    pub async fn restart(&mut self) -> Result<()> {
+        self.run(json!({"command": "restart"})).await
+    }
+
+    /// Starts the producer of `kafka_broker/numbered.py` on a new compacted topic of a real broker. `schemas` are by ID.
+    #[doc(hidden)]
+    pub async fn start_numbered(&mut self, topic: &str, partitions: u32, schemas: &Value) -> Result<()> {
+        let command =
+            json!({"command": "start_numbered", "topic": topic, "partitions": partitions, "schemas": schemas});
+        self.run(command).await
+    }
+
+    /// Adds a partition to that topic.
+    #[doc(hidden)]
+    pub async fn add_partition(&mut self) -> Result<()> {
+        self.run(json!({"command": "add_partition"})).await
+    }
+
+    /// Waits until that producer has committed more numbers, and returns how many there are.
+    #[doc(hidden)]
+    pub async fn advance_numbered(&mut self) -> Result<u64> {
+        Ok(self.ask(json!({"command": "advance_numbered"})).await?.parse()?)
+    }
+
+    /// Stops it. Returns the count of its numbers and the sums of their partitions and offsets, as `3|1|12`.
+    #[doc(hidden)]
+    pub async fn finish_numbered(&mut self) -> Result<String> {
+        self.ask(json!({"command": "finish_numbered"})).await
+    }
+
     async fn run(&mut self, command: Value) -> Result<()> {
         self.ask(command).await.map(drop)
     }

@@ -13,7 +13,7 @@ from typing import Any
 
 from confluent_kafka import Producer
 
-from . import identity, sasl
+from . import avro, identity, sasl
 from .gateway import Gateway
 from .mock import MockCluster
 from .real import RealCluster
@@ -44,13 +44,13 @@ def serve_real(directory: str, *ports: str) -> None:
     cluster = RealCluster(Path(directory), [int(port) for port in ports])
     print(cluster.address, flush=True)
     for line in sys.stdin:
-        arguments = json.loads(line)
+        arguments, reply = json.loads(line), None
         match arguments.pop("command"):
             case "produce":
                 produce({"bootstrap.servers": cluster.address, "log_level": 2}, **arguments)
             case command:
-                getattr(cluster, command)(**arguments)
-        print(None, flush=True)
+                reply = getattr(cluster, command)(**arguments)
+        print(reply, flush=True)
 
 
 def serve_mock() -> None:
@@ -84,6 +84,9 @@ def serve_mock() -> None:
             case "abort":
                 producer.abort_transaction(TIMEOUT)
                 transactions.aborted, transactions.open = transactions.aborted | transactions.open, set()
+            case "avro":
+                encoded = avro.encode(arguments["schema"], avro.from_json(arguments["value"]), arguments["id"])
+                reply = json.dumps(encoded.decode("latin-1"))
             case "count":
                 reply = str(gateway.counts[arguments["name"]])
             case "limit_sessions":

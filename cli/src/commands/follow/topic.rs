@@ -32,7 +32,6 @@ pub(super) async fn follow(
     url: &str,
     params: &BTreeMap<&str, &str>,
 ) -> anyhow::Result<()> {
-
     let columns: Option<Vec<(&str, &str)>> = args.column.iter().map(|pair| pair.split_once('=')).collect();
     let body = json!({
         "database": url, "name": args.name, "schema": args.schema, "include": args.include, "exclude": args.exclude,

@@ -2,7 +2,12 @@
 use super::{dataset::DatasetSpec, settings::keeps_repeats, stored};
 use crate::table::{
     fields::{KeyPath, Problems},
-    source::remote::{kafka, kind::RemoteKind, mapping, messages::{ON_BAD_MESSAGE, OnBad}},
+    source::remote::{
+        kafka,
+        kind::RemoteKind,
+        mapping,
+        messages::{ON_BAD_MESSAGE, OnBad},
+    },
 };
 
 impl DatasetSpec {

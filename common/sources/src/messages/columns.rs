@@ -3,7 +3,10 @@ use ancho_common::{
     convert::{common_type, find_name},
     error::{Error, Result},
     files::jsonl::messages as objects,
-    source::remote::{Remote, mapping, messages::{MessageOptions, OnBad}},
+    source::remote::{
+        Remote, mapping,
+        messages::{MessageOptions, OnBad},
+    },
     text_types::TextType,
 };
 use arrow::datatypes::{DataType, Field};
@@ -53,7 +56,9 @@ pub(crate) async fn columns(remote: &Remote, sample: &[&[u8]], reserved: &[&str]
     fields.retain(|field| !reserved.iter().chain(&[EXTRA, ERROR, RAW]).any(|name| *name == field.name().as_str()));
     match fields.iter().find(|field| field.name() == WHOLE).map(|field| field.data_type().is_string()) {
         Some(true) => {}
-        Some(false) => return Err(Error::invalid(format!("column {WHOLE} has the whole message: declare JSON or TEXT"))),
+        Some(false) => {
+            return Err(Error::invalid(format!("column {WHOLE} has the whole message: declare JSON or TEXT")));
+        }
         None => fields.push(json(EXTRA)),
     }
     if options.on_bad == OnBad::Keep {

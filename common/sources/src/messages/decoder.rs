@@ -178,7 +178,12 @@ impl Decoder {
     }
 
     /// Puts the rows back into the order of their messages.
-    fn assemble(&self, values: &[Option<&[u8]>], pieces: &[Piece<'_>], bad: &[(usize, String)]) -> Result<Vec<ArrayRef>> {
+    fn assemble(
+        &self,
+        values: &[Option<&[u8]>],
+        pieces: &[Piece<'_>],
+        bad: &[(usize, String)],
+    ) -> Result<Vec<ArrayRef>> {
         if let [only] = pieces
             && only.rows.len() == values.len()
         {

@@ -102,7 +102,9 @@ impl Formats {
         let found = match (id, &self.registry) {
             (None, _) => Ok(self.given.clone().map_or(Encoding::Json, Encoding::Avro)),
             (Some(id), Some(registry)) => registry.by_id(id).await?,
-            (Some(id), None) => Err(format!("it seems to name schema {id} of a registry, which needs `{}`", self.url_key)),
+            (Some(id), None) => {
+                Err(format!("it seems to name schema {id} of a registry, which needs `{}`", self.url_key))
+            }
         };
         Ok(match (found, self.format) {
             (Ok(Encoding::Json), Format::Avro) => Err(format!("it names no Avro schema, and `{FORMAT}` is avro")),

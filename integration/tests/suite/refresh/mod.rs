@@ -10,6 +10,7 @@ mod flight_sql;
 mod http;
 mod indexes;
 mod kafka;
+mod kafka_messages;
 mod lake;
 mod loads;
 mod logs;

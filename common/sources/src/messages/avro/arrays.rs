@@ -136,7 +136,9 @@ impl<'s> Builder<'s> {
             Values::Symbols(symbols, values) => values.append_value(&symbols[input.index(symbols.len())?]),
             Values::Uuids(values) => values.append_value(input.uuid()?),
             Values::Bytes(size, values) => values.append_value(input.bytes(*size)?),
-            Values::Decimals { size, precision, numbers, .. } => numbers.append_value(input.decimal(*size, *precision)?),
+            Values::Decimals { size, precision, numbers, .. } => {
+                numbers.append_value(input.decimal(*size, *precision)?)
+            }
             Values::Lists { items, lengths, nulls } => {
                 let mut length = 0;
                 while let count @ 1.. = input.block()? {

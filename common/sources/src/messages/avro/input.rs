@@ -52,7 +52,10 @@ impl<'a> Input<'a> {
             Integer::Date if i32::try_from(number).is_err() => Err("a date has more than 32 bits"),
             Integer::Time(unit) => {
                 let nanoseconds = number.saturating_mul(if unit == TimeUnit::Millisecond { 1_000_000 } else { 1000 });
-                (0..NANOSECONDS_PER_DAY).contains(&nanoseconds).then_some(nanoseconds).ok_or("a time is not within a day")
+                (0..NANOSECONDS_PER_DAY)
+                    .contains(&nanoseconds)
+                    .then_some(nanoseconds)
+                    .ok_or("a time is not within a day")
             }
             _ => Ok(number),
         }

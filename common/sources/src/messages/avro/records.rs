@@ -94,7 +94,8 @@ pub(crate) fn read(schema: &Schema, data: &[&[u8]], fields: &Fields) -> Result<O
     let mut rest = new_null_array(&DataType::Utf8View, data.len());
     if has_json {
         let texts: Vec<&str> = ends.windows(2).map(|pair| &objects[pair[0]..pair[1]]).collect();
-        let read = messages::read(&texts, &through_json.iter().map(|column| fields[*column].clone()).collect::<Fields>())?;
+        let read =
+            messages::read(&texts, &through_json.iter().map(|column| fields[*column].clone()).collect::<Fields>())?;
         for (column, array) in through_json.into_iter().zip(read.columns) {
             columns[column] = Some(array);
         }
@@ -113,7 +114,13 @@ pub(crate) fn read(schema: &Schema, data: &[&[u8]], fields: &Fields) -> Result<O
 }
 
 /// Replaces `object` with the members that go through JSON.
-fn record(schema: &Schema, members: &[Member], routes: &mut [Route<'_>], datum: &[u8], object: &mut String) -> Read<()> {
+fn record(
+    schema: &Schema,
+    members: &[Member],
+    routes: &mut [Route<'_>],
+    datum: &[u8],
+    object: &mut String,
+) -> Read<()> {
     let mut input = Input::new(datum);
     object.clear();
     object.push('{');

@@ -18,9 +18,15 @@ pub(super) enum Type {
     /// A `fixed` has a size.
     Bytes(Option<usize>),
     Enum(Vec<String>),
-    Decimal { size: Option<usize>, precision: u8, scale: i8 },
+    Decimal {
+        size: Option<usize>,
+        precision: u8,
+        scale: i8,
+    },
     /// A string, or a `fixed` of 16 bytes.
-    Uuid { is_fixed: bool },
+    Uuid {
+        is_fixed: bool,
+    },
     Duration,
     Array(Id),
     Map(Id),
