@@ -1,6 +1,7 @@
 //! Some rows of one column, as parts of stored chunks. They stay encoded, and only the rows that are asked for are decoded.
 
 mod chunk;
+mod derived;
 mod dictionary;
 mod encodings;
 #[cfg(test)]
@@ -133,6 +134,8 @@ type Split<'a> = (Vec<(&'a Part, Rows)>, Option<Vec<(usize, usize)>>);
 #[derive(Debug)]
 pub(crate) struct ColumnBlock {
     parts: Vec<Part>,
+    /// The integers, if its strings are their digits.
+    pub(crate) digits_of: Option<Arc<ColumnBlock>>,
 }
 
 impl ColumnBlock {
@@ -157,7 +160,7 @@ impl ColumnBlock {
             }
         }
         debug_assert!(end <= BLOCK_ROWS);
-        Self { parts }
+        Self { parts, digits_of: None }
     }
 
     /// About the mean size of a decoded row, in the part where it is largest.

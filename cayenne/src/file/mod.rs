@@ -10,6 +10,7 @@ pub(crate) mod encoder_memory;
 pub(crate) mod file_set;
 pub(crate) mod heat;
 pub(crate) mod index_collector;
+mod json_columns;
 pub(crate) mod late_timestamps;
 pub(crate) mod new_file;
 pub(crate) mod positional;

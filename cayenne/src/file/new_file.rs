@@ -27,6 +27,7 @@ use super::writer::vortex_error;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::format::hash::FileHasher;
+use crate::format::json_index;
 use crate::format::local_file::{LocalFile, MIN_BASE_BYTES};
 use crate::format::session::read_session;
 use crate::format::sink::{DiskFile, HashingSink, Medium};
@@ -153,8 +154,11 @@ pub(super) fn check_content(footer: &Footer, record: &FileRecord, copied: &[usiz
         return Err("it has no statistics".to_owned());
     };
     let expected = record.summary.columns.len();
-    if statistics.stats_sets().len() != expected {
-        return Err(format!("it has {} columns instead of {expected}", statistics.stats_sets().len()));
+    let is_hidden = |name: &&str| json_index::document_of(name).is_some();
+    let names = footer.dtype().as_struct_fields_opt().into_iter().flat_map(|fields| fields.names().iter());
+    let hidden = names.skip(expected).map(AsRef::<str>::as_ref).filter(is_hidden).count();
+    if statistics.stats_sets().len() != expected + hidden {
+        return Err(format!("it has {} columns instead of {expected}", statistics.stats_sets().len() - hidden));
     }
     for (index, column) in record.summary.columns.iter().enumerate() {
         let (stats, _) = statistics.get(index);

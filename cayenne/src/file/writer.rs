@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use arrow::datatypes::{Schema, SchemaBuilder};
 use arrow::error::ArrowError;
 use arrow::record_batch::RecordBatch;
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
@@ -20,6 +21,7 @@ use vortex::file::WriteOptionsSessionExt;
 
 use super::encoder_memory::{self, Budget};
 use super::index_collector::Collector;
+use super::json_columns::{Extended, JsonColumns};
 use super::late_timestamps::IntegerColumns;
 use super::new_file;
 use super::record::{FileRecord, Storage};
@@ -68,6 +70,7 @@ pub(crate) struct DataFileWriter {
     target_bytes: u64,
     summary: SummaryBuilder,
     index: Collector,
+    json: Option<JsonColumns>,
     /// None in memory, where the limit on a partition's size would not cover them.
     statistics: Option<StatisticsBuilder>,
     /// Of the encoder's buffers; goes with them.
@@ -116,14 +119,18 @@ impl DataFileWriter {
         let session = if rewrites { write_session() } else { bounded_write_session() };
         let encoder = tokio::spawn(async move {
             let (mut first, mut light) = (Vec::new(), may_be_light);
-            while light && let Some((array, raw_bytes)) = receiver.recv().await {
-                first.push(VortexResult::Ok(array));
-                light = raw_bytes <= LIGHT_BYTES;
+            while (light || first.is_empty())
+                && let Some((array, raw_bytes)) = receiver.recv().await
+            {
+                first.push(array);
+                light &= raw_bytes <= LIGHT_BYTES;
             }
+            // The rows may have hidden columns.
+            let dtype = first.first().map_or(dtype, |array: &ArrayRef| array.dtype().clone());
             let rest = stream::unfold(receiver, |mut receiver: mpsc::Receiver<Rows>| async move {
                 receiver.recv().await.map(|(array, _)| (VortexResult::Ok(array), receiver))
             });
-            let batches = stream::iter(first).chain(rest).boxed();
+            let batches = stream::iter(first).map(VortexResult::Ok).chain(rest).boxed();
             let strategy = match encoding {
                 DeltaEncoding::Plain => plain_strategy(),
                 _ => write_strategy(&dtype, options.compression, light || encoding == DeltaEncoding::Light, begin),
@@ -150,6 +157,7 @@ impl DataFileWriter {
             target_bytes: options.target_file_bytes.unwrap_or(context.tuning().target_file_bytes),
             summary: SummaryBuilder::new(&schema.logical),
             index,
+            json: JsonColumns::new(context, schema, pool).filter(|_| encoding != DeltaEncoding::Plain),
             statistics,
             memory,
             budget: Budget::new(context.options.memory_pool.as_deref(), usual_bytes),
@@ -187,7 +195,18 @@ impl DataFileWriter {
         if let Some(memory) = &self.memory {
             self.short_of_memory = !self.budget.follow(memory, self.raw_bytes, self.rows());
         }
-        let array = to_vortex(&self.context, &self.name, (self.schema.as_ref(), &self.integers), batch)?;
+        let ready = match &mut self.json {
+            Some(json) => json.push(batch).map_err(json_error)?,
+            None => vec![(batch, Vec::new())],
+        };
+        for rows in ready {
+            self.send(rows).await?;
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, rows: Extended) -> Result<()> {
+        let array = extended_to_vortex(&self.context, &self.name, (self.schema.as_ref(), &self.integers), rows)?;
         let sent = match &self.batches {
             Some(batches) => batches.send((array, self.raw_bytes)).await.is_ok(),
             None => false,
@@ -219,6 +238,10 @@ impl DataFileWriter {
 
     /// Encodes what is buffered, syncs the file and checks that it holds what was written.
     pub(crate) async fn finish(mut self, write_id: Uuid) -> Result<FileRecord> {
+        let rest = self.json.as_mut().map(JsonColumns::finish).transpose().map_err(json_error)?;
+        for rows in rest.unwrap_or_default() {
+            self.send(rows).await?;
+        }
         drop(self.batches.take());
         let (rows, sink) = self.join().await?;
         let bytes = sink.length();
@@ -270,17 +293,41 @@ fn copy_error(source: ArrowError) -> Error {
     Error::Arrow { action: "cannot copy rows", source }
 }
 
+fn json_error(source: ArrowError) -> Error {
+    Error::Arrow { action: "cannot split JSON into columns", source }
+}
+
 /// Rows of the table as a file's encoder takes them.
 pub(super) fn to_vortex(
     context: &FileContext,
     name: &str,
-    (schema, integers): (&TableSchema, &IntegerColumns),
+    columns: (&TableSchema, &IntegerColumns),
     batch: RecordBatch,
 ) -> Result<ArrayRef> {
-    let batch = encoder_memory::with_own_booleans(stored_rows((schema, integers), batch)?).map_err(copy_error)?;
+    extended_to_vortex(context, name, columns, (batch, Vec::new()))
+}
+
+fn extended_to_vortex(
+    context: &FileContext,
+    name: &str,
+    (schema, integers): (&TableSchema, &IntegerColumns),
+    (batch, hidden): Extended,
+) -> Result<ArrayRef> {
+    let mut batch = encoder_memory::with_own_booleans(stored_rows((schema, integers), batch)?).map_err(copy_error)?;
+    let mut fields = Schema::clone(&integers.schema(&schema.stored));
+    if !hidden.is_empty() {
+        let (mut given, mut all) = (SchemaBuilder::from(batch.schema_ref().as_ref()), SchemaBuilder::from(fields));
+        let mut columns = batch.columns().to_vec();
+        for (field, values) in hidden {
+            given.push(field.clone());
+            all.push(field);
+            columns.push(values);
+        }
+        (batch, fields) = (RecordBatch::try_new(Arc::new(given.finish()), columns).map_err(copy_error)?, all.finish());
+    }
     write_session()
         .arrow()
-        .from_arrow_record_batch(batch, &integers.schema(&schema.stored))
+        .from_arrow_record_batch(batch, &fields)
         .map_err(|source| vortex_error(context, "encode", name, source))
 }
 

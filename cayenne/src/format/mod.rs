@@ -7,6 +7,7 @@ pub(crate) mod flat_file;
 pub(crate) mod hash;
 pub(crate) mod intervals;
 pub(crate) mod ipc;
+pub(crate) mod json_index;
 pub(crate) mod layout;
 pub(crate) mod local_file;
 pub(crate) mod null_values;

@@ -24,6 +24,7 @@ use vortex_btrblocks::schemes::string::{FSSTScheme, OnPairScheme};
 use vortex_btrblocks::schemes::{float, integer};
 
 use super::columns::ColumnStrategy;
+use super::json_index;
 
 /// The encodings and layouts that files may use. Vortex defaults to its newest edition, so an upgrade of the library would
 /// silently write files that earlier releases cannot read. Changing this changes the stored format.
@@ -119,10 +120,14 @@ pub(crate) fn write_strategy(
     if let Some(fields) = rows.as_struct_fields_opt().filter(|_| !light && compression == Compression::Btrblocks) {
         // The strategy makes the dictionaries of integers itself.
         let schemes = Arc::new(compressor.clone().exclude_schemes([IntDictScheme.id()]).build());
-        let own: Arc<dyn LayoutStrategy> = Arc::new(ColumnStrategy { schemes, begin: begin.clone() });
+        let names = fields.names().iter().map(AsRef::<str>::as_ref);
+        let indexed: Vec<&str> = names.filter_map(json_index::document_of).collect();
         for (name, column) in fields.names().iter().zip(fields.fields()) {
             if ColumnStrategy::takes(&column) {
-                builder = builder.with_field_writer(FieldPath::from_name(name.clone()), Arc::clone(&own));
+                let text: &str = name.as_ref();
+                let is_documents = indexed.contains(&text) || json_index::is_directory(text);
+                let own = ColumnStrategy { schemes: Arc::clone(&schemes), begin: begin.clone(), is_documents };
+                builder = builder.with_field_writer(FieldPath::from_name(name.clone()), Arc::new(own));
             }
         }
     }

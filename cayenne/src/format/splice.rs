@@ -34,6 +34,7 @@ use vortex::scalar::ScalarValue;
 use vortex::session::VortexSession;
 use vortex::session::registry::{Id, ReadContext};
 
+use super::json_index;
 use super::session::read_session;
 use super::sink::HashingSink;
 
@@ -44,6 +45,8 @@ const LAYOUT_BYTES: usize = 1536;
 pub(crate) struct StoredColumns {
     /// Each with the highest number of its segments.
     layouts: HashMap<String, (LayoutRef, u32)>,
+    /// Those of them that [index](json_index) the others.
+    hidden: Vec<String>,
     encodings: Vec<Id>,
     /// All of the file.
     segments: Arc<[SegmentSpec]>,
@@ -78,11 +81,14 @@ pub(crate) struct Run {
 }
 
 impl StoredColumns {
-    /// The columns with these stored names. `None` if the file has all columns in one segment.
+    /// The columns with these stored names, and their hidden ones. `None` if the file has all columns in one segment.
     pub(crate) fn of(footer: &Footer, names: &[&str]) -> VortexResult<Option<Self>> {
         let Some(root) = footer.layout().as_opt::<Struct>() else { return Ok(None) };
         let (mut layouts, mut numbers, mut encodings) = (HashMap::new(), BTreeSet::<u32>::new(), Vec::<Id>::new());
-        for name in names {
+        let all = root.struct_fields().names().iter().map(AsRef::<str>::as_ref);
+        let hidden = all.filter(|name| json_index::document_of(name).is_some_and(|document| names.contains(&document)));
+        let hidden: Vec<String> = hidden.map(str::to_owned).collect();
+        for name in names.iter().copied().chain(hidden.iter().map(String::as_str)) {
             let missing = || vortex_err!("it has no column '{}'", name);
             // The first slot is that of the validity.
             let column = root.slot(root.struct_fields().find(name).ok_or_else(missing)? + 1)?.ok_or_else(missing)?;
@@ -97,13 +103,13 @@ impl StoredColumns {
                     encodings = flat.array_ctx().ids().to_vec();
                 }
             }
-            layouts.insert((*name).to_owned(), (column, last));
+            layouts.insert(name.to_owned(), (column, last));
         }
         let segments = Arc::clone(footer.segment_map());
         let find = |number: u32| segments.get(number as usize).map(|segment| (number, *segment));
         let used: Option<Vec<_>> = numbers.into_iter().map(find).collect();
         let used = used.ok_or_else(|| vortex_err!("a layout names a missing segment"))?;
-        Ok(Some(Self { layouts, encodings, segments, used }))
+        Ok(Some(Self { layouts, hidden, encodings, segments, used }))
     }
 
     /// How many of the file's first `bytes` belong to these columns.
@@ -267,18 +273,20 @@ impl Splice {
 
     fn footer(&self, stored: &StoredColumns, columns: &[(&str, u64)]) -> VortexResult<Footer> {
         let (mut encoded, mut layouts) = (self.encoded.children()?.into_iter(), Vec::new());
-        for (name, _) in columns {
-            layouts.push(match stored.layouts.get(*name) {
+        let names = || columns.iter().map(|(name, _)| *name).chain(stored.hidden.iter().map(String::as_str));
+        for name in names() {
+            layouts.push(match stored.layouts.get(name) {
                 Some((layout, last)) if (*last as usize) < self.shared => Arc::clone(layout),
                 Some((layout, _)) => self.renumbered(layout)?,
                 None => encoded.next().ok_or_else(|| vortex_err!("column '{}' was not written", name))?,
             });
         }
-        let names: FieldNames = columns.iter().map(|(name, _)| *name).collect();
+        let names: FieldNames = names().collect();
         let fields = StructFields::new(names, layouts.iter().map(|layout| layout.dtype().clone()).collect());
         let dtype = DType::Struct(fields, Nullability::NonNullable);
         let count = |nulls: u64| StatsSet::of(Stat::NullCount, Precision::Exact(ScalarValue::from(nulls)));
-        let counts = columns.iter().map(|(_, nulls)| count(*nulls)).collect();
+        let unknown = stored.hidden.iter().map(|_| StatsSet::default());
+        let counts = columns.iter().map(|(_, nulls)| count(*nulls)).chain(unknown).collect();
         let statistics = FileStatistics::new_with_dtype(counts, &dtype);
         let root = StructLayout::new(self.rows(), dtype, layouts).into_layout();
         Ok(Footer::new(root, self.output.segments.clone().into(), Some(statistics), self.encodings.clone()))

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{FieldRef, Fields, SchemaRef};
 use uuid::Uuid;
 
 use crate::partition::{Inner, Partition};
@@ -15,6 +15,8 @@ use crate::stats::DataSummary;
 #[derive(Clone)]
 pub struct PinnedVersion {
     guard: Arc<Guard>,
+    /// What its scans have after the table's columns.
+    paths: Option<Fields>,
 }
 
 /// A data file as a pinned version shows it.
@@ -46,7 +48,18 @@ impl Drop for Guard {
 
 impl PinnedVersion {
     pub(crate) fn new(inner: Arc<Inner>, view: VersionView) -> Self {
-        Self { guard: Arc::new(Guard { inner, view }) }
+        Self { guard: Arc::new(Guard { inner, view }), paths: None }
+    }
+
+    /// The same version, whose scans have these [path columns](ancho_types::json_paths) after those of the table.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_json_paths(self, paths: &[FieldRef]) -> Self {
+        Self { paths: (!paths.is_empty()).then(|| paths.into()), ..self }
+    }
+
+    pub(crate) fn json_paths(&self) -> Option<&Fields> {
+        self.paths.as_ref()
     }
 
     /// The version.

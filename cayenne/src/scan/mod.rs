@@ -228,6 +228,9 @@ fn common_schema(pins: &[PinnedVersion]) -> Result<Arc<TableSchema>> {
         let defaults = &pin.view().schema.defaults;
         common.defaults.extend(defaults.iter().map(|(name, value)| (name.clone(), value.clone())));
     }
+    if let Some(paths) = pins[0].json_paths() {
+        common.add_paths(paths);
+    }
     Ok(Arc::new(common))
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use ancho_types::json_paths::is_path;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::pruning::PrunableStatistics;
 use datafusion::physical_expr::PhysicalExpr;
@@ -26,6 +27,10 @@ pub(crate) fn prune(
     let mut groups = None;
     // One by one: a predicate that cannot be turned into one about bounds must not keep the others from working.
     for predicate in predicates {
+        // Only their zone maps have bounds.
+        if collect_columns(predicate).iter().any(|column| is_path(column.name())) {
+            continue;
+        }
         // The usual case needs no rewritten predicate and no arrays of statistics.
         if let Some(possible) = prune_by_range(files, predicate, schema) {
             keep.iter_mut().zip(possible).for_each(|(keep, possible)| *keep &= possible);

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ancho_types::json_paths::is_path;
 #[cfg(test)]
 use arrow::datatypes::Schema;
-use arrow::datatypes::{DataType, SchemaRef};
+use arrow::datatypes::{DataType, Fields, SchemaRef};
 use arrow::record_batch::RecordBatch;
 use datafusion::common::ScalarValue;
 
@@ -53,6 +54,18 @@ impl TableSchema {
     /// How many columns there are.
     pub(crate) fn columns(&self) -> usize {
         self.logical.fields().len()
+    }
+
+    /// For a scan: with these [path columns](ancho_types::json_paths) after its own.
+    pub(crate) fn add_paths(&mut self, paths: &Fields) {
+        for schema in [&mut self.logical, &mut self.stored] {
+            let fields = schema.fields().iter().chain(paths).cloned().collect::<Fields>();
+            Arc::make_mut(schema).fields = fields;
+        }
+    }
+
+    pub(crate) fn has_paths(&self) -> bool {
+        self.logical.fields().last().is_some_and(|field| is_path(field.name()))
     }
 
     /// Some of its columns.

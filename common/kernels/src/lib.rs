@@ -21,6 +21,8 @@ pub mod integers;
 #[doc(hidden)]
 pub mod interleave;
 #[doc(hidden)]
+pub mod json_paths;
+#[doc(hidden)]
 pub mod lanes;
 #[doc(hidden)]
 pub mod like;

@@ -8,6 +8,8 @@ pub mod counting;
 pub mod digits;
 #[doc(hidden)]
 pub mod infinity;
+#[doc(hidden)]
+pub mod json_paths;
 pub mod key_filter;
 pub mod measure;
 mod roles;

@@ -1,23 +1,27 @@
 //! One stored segment of a column, in a form that can be filtered and gathered from.
 
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use ancho_kernels::compressed_text::CompressedText;
 use ancho_kernels::filter::Filter;
 use ancho_kernels::integers::{Integers, Selection};
 use ancho_kernels::masks::{bits_at, full_words, pick_bits, positions};
 use ancho_types::string_views;
-use arrow::array::{Array, ArrayData, ArrayRef, AsArray, BooleanArray, StringViewArray, UInt32Array, make_array};
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray, BooleanArray, StringViewArray, UInt32Array, make_array, new_null_array};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::{cast, filter, take};
 use arrow::datatypes::{ArrowNativeType, DataType, Decimal128Type};
 use datafusion::common::{exec_datafusion_err, internal_err};
 use datafusion::error::Result;
 
+use super::derived::Lazy;
 use super::{Dictionary, ZONE_ROWS, is_packable, words_of};
 
 const VIEW_BYTES: usize = 16;
+/// Shared by batches that use enough of it. Each cast of a JSON path reads such a column beside its values.
+static NULL_STRINGS: LazyLock<ArrayRef> = LazyLock::new(|| new_null_array(&DataType::Utf8View, ZONE_ROWS));
+
 pub(super) enum Form {
     /// Any type of at most 64 bits, by its bits, and decimals whose values fit.
     Integers(Integers),
@@ -28,6 +32,7 @@ pub(super) enum Form {
     },
     Text(CompressedText),
     Plain(ArrayRef),
+    Lazy(Lazy),
     /// Decoded zone by zone, so that a batch holds only its own buffers. Blocks refer to the zones themselves.
     Zones(Vec<Arc<Chunk>>),
 }
@@ -117,6 +122,7 @@ impl Chunk {
     /// About the mean size of a decoded row.
     pub(super) fn row_bytes(&self) -> usize {
         *self.row_bytes.get_or_init(|| match (self.data_type.primitive_width(), &self.form) {
+            (_, Form::Lazy(lazy)) => lazy.row_bytes,
             (Some(width), _) => width,
             (_, Form::Text(text)) => VIEW_BYTES + text.decoded_bytes(self.len).div_ceil(self.len.max(1)),
             (_, Form::Coded { codes, dictionary, .. }) => dictionary.row_bytes(codes, self.len),
@@ -126,7 +132,7 @@ impl Chunk {
 
     /// About the largest size of [`Self::expanded`].
     pub(crate) fn expanded_bytes(&self) -> Option<usize> {
-        let is_slow = matches!(self.form, Form::Text(_)) || self.bits().is_some_and(|integers| !integers.is_fast());
+        let is_slow = matches!(self.form, Form::Text(_) | Form::Lazy(Lazy { is_stored: true, .. })) || self.bits().is_some_and(|integers| !integers.is_fast());
         is_slow.then(|| self.row_bytes() * self.len)
     }
 
@@ -212,6 +218,13 @@ impl Chunk {
                 let data = ArrayData::builder(self.data_type.clone()).len(rows.count()).add_buffer(values);
                 Ok(make_array(data.nulls(self.nulls(rows)).build()?))
             }
+            Form::Coded { dictionary, .. }
+                if dictionary.is_one_null()
+                    && self.data_type == DataType::Utf8View
+                    && (ZONE_ROWS / 4..=ZONE_ROWS).contains(&rows.count()) =>
+            {
+                Ok(NULL_STRINGS.slice(0, rows.count()))
+            }
             Form::Coded { codes, dictionary, .. } => dictionary.gather(codes, rows, self.nulls(rows)),
             Form::Text(_) => self.gather_text(rows, self.nulls(rows)),
             Form::Plain(values) => Ok(match rows {
@@ -226,6 +239,7 @@ impl Chunk {
                     compacted(filter(&values.slice(range.start, range.len()), &BooleanArray::new(mask, None))?)
                 }
             }),
+            Form::Lazy(lazy) => (lazy.compute)(rows),
             Form::Zones(_) => internal_err!("a block refers to a chunk instead of its zones"),
         }
     }

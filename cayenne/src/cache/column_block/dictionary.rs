@@ -75,6 +75,10 @@ impl Dictionary {
         }
     }
 
+    pub(super) fn is_one_null(&self) -> bool {
+        self.len == 1 && self.valid.is_some()
+    }
+
     /// The size of the larger form, since the cache weighs it only once.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes

@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use ancho_kernels::compressed_text::CompressedText;
 use ancho_kernels::integers::{Integers, Selection};
-use arrow::array::ArrayRef;
+use arrow::array::{Array, ArrayRef, new_empty_array};
+use arrow::compute::interleave;
 use arrow::datatypes::{DataType, Field, TimeUnit};
 use datafusion::common::exec_datafusion_err;
 use datafusion::error::{DataFusionError, Result};
 use vortex::array::arrays::{Constant, Dict, Extension, Masked, Primitive, PrimitiveArray};
 use vortex::array::patches::Patches;
+use vortex::array::validity::Validity;
 use vortex::array::{ArrayRef as Encoded, ExecutionCtx, VortexSessionExecute};
 use vortex::arrow::ArrowSessionExt;
 use vortex::dtype::{DType, PType};
@@ -23,16 +25,20 @@ use vortex::encodings::runend::{RunEnd, RunEndArrayExt};
 use vortex::encodings::sequence::Sequence;
 use vortex::encodings::sparse::{Sparse, SparseExt};
 use vortex::encodings::zigzag::ZigZag;
+use vortex::encodings::zstd::{Zstd, ZstdData};
 use vortex::error::VortexError;
 use vortex::scalar::{PValue, Scalar};
 
-use super::chunk::{Chunk, Form};
+use super::chunk::{Chunk, Form, compacted};
+use super::derived::{Lazy, listed};
 use super::{BLOCK_ROWS, Dictionary, words_of};
 use crate::format::session::read_session;
 use crate::schema::adapt::adapt;
 
 /// Larger compressed text might not fit into one Arrow buffer when decoded.
 const MAX_TEXT_BYTES: u64 = 64 << 20;
+/// Larger frames are decompressed once, for the cache.
+const MAX_FRAME_BYTES: usize = 128 << 10;
 
 impl Dictionary {
     pub(crate) fn new(values: Encoded, field: &Field) -> Result<Self> {
@@ -64,6 +70,9 @@ impl Chunk {
         if let Some(chunk) = parser.chunk(&array, field)? {
             return Ok(chunk);
         }
+        if let Some(chunk) = parser.frames(&array, field)? {
+            return Ok(chunk);
+        }
         let mut decode = |rows: Range<usize>| parser.arrow(array.slice(rows).map_err(failed)?, field);
         Self::of_zones(data_type, len, &mut decode)
     }
@@ -74,6 +83,32 @@ impl Chunk {
         let bytes = codes.nbytes() as usize + integers.table_bytes() + parser.decoded_bytes;
         Ok(Self::of_codes(integers, values, codes.len(), parser.valid(&codes)?, bytes))
     }
+}
+
+/// Rows that are less than a frame apart are decompressed together.
+fn decompress(strings: &Encoded, field: &Field, frame_rows: usize, rows: &Selection<'_>) -> Result<ArrayRef> {
+    let mut parser = Parser::new();
+    let mut decode = |rows: Range<usize>| parser.arrow(strings.slice(rows).map_err(failed)?, field);
+    if rows.count() == 0 {
+        return Ok(new_empty_array(field.data_type()));
+    }
+    if let Selection::Range(range) = rows {
+        return decode(range.clone()).map(compacted);
+    }
+    let wanted = listed(rows);
+    let mut sorted = wanted.clone();
+    sorted.sort_unstable();
+    let (mut starts, mut runs) = (Vec::new(), Vec::new());
+    for run in sorted.chunk_by(|row, next| next - row <= frame_rows) {
+        starts.push(run[0]);
+        runs.push(decode(run[0]..run[run.len() - 1] + 1)?);
+    }
+    let place = |row: usize| {
+        let run = starts.partition_point(|start| *start <= row) - 1;
+        (run, row - starts[run])
+    };
+    let runs: Vec<&dyn Array> = runs.iter().map(AsRef::as_ref).collect();
+    Ok(compacted(interleave(&runs, &wanted.into_iter().map(place).collect::<Vec<_>>())?))
 }
 
 fn failed(error: VortexError) -> DataFusionError {
@@ -111,6 +146,21 @@ impl Parser {
         let Some((form, tables)) = self.form(array, field) else { return Ok(None) };
         let bytes = array.nbytes() as usize + tables + self.decoded_bytes;
         Ok(Some(Chunk::of(form, field.data_type(), array.len(), self.valid(array)?, bytes)))
+    }
+
+    /// Strings in small Zstd frames stay compressed, and each read decompresses only those that it needs.
+    fn frames(&mut self, array: &Encoded, field: &Field) -> Result<Option<Chunk>> {
+        let Some(zstd) = array.as_opt::<Zstd>().filter(|_| field.data_type().is_string()) else { return Ok(None) };
+        let frames = ZstdData::clone(zstd.data()).into_parts(Validity::NonNullable).metadata.frames;
+        let length = frames.iter().map(|frame| frame.uncompressed_size as usize).sum::<usize>();
+        if frames.len() < 2 || length / frames.len() > MAX_FRAME_BYTES {
+            return Ok(None);
+        }
+        let (len, strings, wanted) = (array.len(), array.clone(), field.clone());
+        let frame_rows = len / frames.len();
+        let compute = Box::new(move |rows: &Selection<'_>| decompress(&strings, &wanted, frame_rows, rows));
+        let lazy = Lazy { compute, row_bytes: size_of::<u128>() + length / len.max(1), is_stored: true };
+        Ok(Some(Chunk::of(Form::Lazy(lazy), field.data_type(), len, self.valid(array)?, array.nbytes() as usize)))
     }
 
     /// With the size of its tables.

@@ -5,6 +5,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use ancho_types::json_paths::is_json;
 use arrow::datatypes::DataType;
 use arrow::record_batch::RecordBatch;
 use futures::future::try_join;
@@ -23,6 +24,7 @@ use crate::file::context::FileContext;
 use crate::file::data_file::DataFile;
 use crate::file::encoder_memory;
 use crate::file::index_collector::Collector;
+use crate::file::json_columns;
 use crate::file::late_timestamps::IntegerColumns;
 use crate::file::new_file::{self, ReadBytes, read_footer};
 use crate::file::record::{FileRecord, Storage};
@@ -182,6 +184,11 @@ impl FileSet {
     ) -> Result<Option<Uuid>> {
         self.sync_derived().await?;
         let (context, schema) = (Arc::clone(&self.context), Arc::clone(&self.schema));
+        // New documents would have no path columns here.
+        let has_documents = from.encoded.iter().any(|column| is_json(schema.logical.field(*column)));
+        if has_documents && context.stores_json_paths() && from.former.summary.rows >= json_columns::MIN_ROWS as u64 {
+            return Ok(None);
+        }
         let names: Vec<&str> = schema.stored.fields().iter().map(|field| field.name().as_str()).collect();
         let copied: Vec<usize> = (0..names.len()).filter(|at| !from.encoded.contains(at)).collect();
         let copied_names: Vec<&str> = copied.iter().map(|at| names[*at]).collect();

@@ -4,9 +4,10 @@
 //! chunk and tries every scheme on it. Here common data is encoded directly, and the rest is left to that search.
 //!
 //! * `strategy` cuts a column into zones and writes the layouts; `zones` builds the zone map.
-//! * `numbers` and `strings` cut chunks, and decide on dictionaries.
+//! * `numbers` and `strings` cut chunks, and decide on dictionaries. `documents` takes JSON that has path columns.
 //! * `integers` encodes one chunk of integers, and `symbols` one of strings.
 
+mod documents;
 mod integers;
 mod numbers;
 mod strategy;

@@ -27,6 +27,7 @@ use vortex::layout::{
 use vortex::session::VortexSession;
 use vortex::session::registry::ReadContext;
 
+use super::documents::Documents;
 use super::numbers::Numbers;
 use super::strings::Strings;
 use super::zones::ZoneMap;
@@ -44,6 +45,8 @@ const ZONE_LENGTH: NonZeroUsize = NonZeroUsize::new(ZONE_ROWS).unwrap();
 pub(crate) struct ColumnStrategy {
     pub(crate) schemes: Arc<BtrBlocksCompressor>,
     pub(crate) begin: Option<BeginColumn>,
+    /// The column is a string that [`Documents`] encodes.
+    pub(crate) is_documents: bool,
 }
 
 impl ColumnStrategy {
@@ -75,7 +78,7 @@ impl LayoutStrategy for ColumnStrategy {
         let mut segments = Segments { context, sink, session: session.clone(), written: Vec::new() };
         // The next rows are collected while the last ones are encoded.
         let mut job: BoxFuture<'static, VortexResult<Column>> =
-            future::ready(Ok(Column::new(&dtype, session, &self.schemes))).boxed();
+            future::ready(Ok(Column::new(&dtype, session, self))).boxed();
         let (mut waiting, mut bytes, mut position) = (Vec::new(), 0, 0);
         while let Some((id, array)) = rows.try_next().await? {
             let before = position;
@@ -125,10 +128,13 @@ struct Column {
 }
 
 impl Column {
-    fn new(dtype: &DType, session: &VortexSession, schemes: &Arc<BtrBlocksCompressor>) -> Self {
-        let encoder: Box<dyn Encoder> =
-            if dtype.is_utf8() { Box::new(Strings::new(dtype)) } else { Box::new(Numbers::new(dtype)) };
-        let work = Work { context: session.create_execution_ctx(), schemes: Arc::clone(schemes), pieces: Vec::new() };
+    fn new(dtype: &DType, session: &VortexSession, strategy: &ColumnStrategy) -> Self {
+        let encoder: Box<dyn Encoder> = match dtype {
+            DType::Utf8(_) if strategy.is_documents => Box::new(Documents::default()),
+            DType::Utf8(_) => Box::new(Strings::new(dtype)),
+            _ => Box::new(Numbers::new(dtype)),
+        };
+        let work = Work { context: session.create_execution_ctx(), schemes: Arc::clone(&strategy.schemes), pieces: Vec::new() };
         Self { encoder, zones: ZoneMap::new(dtype), work, zone: Vec::new(), rows: 0 }
     }
 

@@ -64,11 +64,14 @@ pub(super) struct Counts {
     pub(super) bytes_read: Count,
     pub(super) reads: Count,
     pub(super) reads_ahead: Count,
+    pub(super) json_rows_indexed: Count,
+    pub(super) json_rows_parsed: Count,
 }
 
 impl Counts {
-    fn new(metrics: &ExecutionPlanMetricsSet) -> Self {
+    fn new(metrics: &ExecutionPlanMetricsSet, table: &TableSchema) -> Self {
         let counter = |name: &'static str| MetricBuilder::new(metrics).global_counter(name);
+        let of_paths = |name| if table.has_paths() { counter(name) } else { Count::new() };
         Self {
             rows_scanned: counter("rows_scanned"),
             zones_total: counter("zones_total"),
@@ -79,6 +82,8 @@ impl Counts {
             bytes_read: counter("bytes_read"),
             reads: counter("reads"),
             reads_ahead: counter("reads_ahead"),
+            json_rows_indexed: of_paths("json_rows_indexed"),
+            json_rows_parsed: of_paths("json_rows_parsed"),
         }
     }
 }
@@ -172,7 +177,7 @@ impl BlockScanExec {
             balance: if may_balance { Balance::new(&streams) } else { None },
             only_counts,
             streams,
-            counts: Counts::new(&metrics),
+            counts: Counts::new(&metrics, table),
             exact: predicates.exact,
             pruners: OnceLock::new(),
             conditions,
@@ -263,7 +268,7 @@ impl ExecutionPlan for BlockScanExec {
         let rows: u64 = files.iter().map(|file| file.selected_rows().unwrap_or(file.entry.rows())).sum();
         statistics.num_rows = Precision::Inexact(rows as usize);
         let is_filtered = !request.predicates.is_empty() || !self.pushed.is_empty() || request.limit.is_some();
-        if !is_filtered && files.iter().all(|file| file.selection().is_none()) {
+        if !is_filtered && !table.has_paths() && files.iter().all(|file| file.selection().is_none()) {
             let mut summary = DataSummary::empty(table.columns());
             files.iter().for_each(|file| summary.merge_without(file.entry.summary(), file.entry.deleted_rows()));
             let all = summary.statistics();

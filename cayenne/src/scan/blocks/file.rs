@@ -6,8 +6,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use arrow::array::{ArrayRef, new_null_array};
-use arrow::datatypes::Field;
+use ancho_types::json_paths::PathColumn;
+use arrow::array::{ArrayRef, AsArray, new_null_array};
+use arrow::datatypes::{DataType, Field};
 use datafusion::error::{DataFusionError, Result};
 use vortex::array::ArrayRef as Encoded;
 use vortex::error::{VortexError, vortex_err};
@@ -19,12 +20,14 @@ use super::condition::Summary;
 use super::decode::{decode, is_flat};
 use super::exec::{BlockScan, BlockScanExec};
 use super::layout::{ColumnLayout, FileLayout, Leaf, Source, Values};
+use super::paths::{Documents, InZone, PathSource};
 use super::zone_map::ZoneMap;
 use crate::cache::ReadCache;
 use crate::cache::admission::Cost;
-use crate::cache::column_block::{BLOCK_ROWS, Bounds, Chunk, ColumnBlock, Dictionary, ZONE_ROWS};
+use crate::cache::column_block::{BLOCK_ROWS, Bounds, Chunk, ColumnBlock, Dictionary, Rows, ZONE_ROWS};
 use crate::cache::segments::{ChunkId, Key, Piece};
 use crate::file::sizes::detached;
+use crate::format::json_index::{Directory, Located, directory_field, path_field};
 use crate::format::session::read_session;
 use crate::partition::verify::verify_file;
 use crate::scan::reader::PinnedFile;
@@ -48,6 +51,7 @@ enum Origin {
     /// The column was added later; this is a block of its default.
     Missing(Arc<Chunk>),
     Stored(Arc<ColumnLayout>),
+    Path(Arc<PathSource>),
 }
 
 /// A chunk in use. It serves the next block too, even if the cache has refused it.
@@ -64,6 +68,10 @@ struct Column {
     /// See [`ChunkId::column`].
     hash: u64,
     origin: Origin,
+    /// Of a column that the file has and the table lacks.
+    hidden: Option<Field>,
+    /// Of a `JSON` column: the block whose paths were parsed last.
+    documents: Option<(Range<u64>, Arc<Documents>)>,
     held: Vec<Held>,
     /// The segments of the last shared source, by their offsets.
     shared: Vec<(u64, Encoded)>,
@@ -77,7 +85,7 @@ pub(super) struct BlockFile {
     modified: Option<SystemTime>,
     bytes: FileBytes,
     layout: Option<Arc<FileLayout>>,
-    /// By their index in the table.
+    /// By their index in the table. The hidden ones that are in use follow.
     columns: Vec<Column>,
     held_bytes: usize,
     /// Stored bytes of the chunks that it has used.
@@ -95,12 +103,27 @@ impl Drop for BlockFile {
 /// A zone as the loaded zone maps describe it, or else the file's statistics.
 pub(super) struct Zone<'a>(pub(super) &'a BlockFile, pub(super) u64);
 
+impl Zone<'_> {
+    fn source(&self, column: usize) -> InZone {
+        match &self.0.columns[column].origin {
+            Origin::Path(path) => path.in_zone(self.1),
+            _ => InZone::Column(column),
+        }
+    }
+}
+
 impl Summary for Zone<'_> {
     fn bounds(&self, column: usize) -> Option<Bounds> {
+        let column = match self.source(column) {
+            InZone::Column(column) => column,
+            InZone::Nulls => return Some(Bounds { min: i64::MAX, max: i64::MIN, has_nulls: true }),
+            InZone::Unknown => return None,
+        };
         self.0.zone_map(column).and_then(|map| map.bounds(self.1)).or_else(|| self.0.pinned.bounds(column))
     }
 
     fn text_bounds(&self, column: usize) -> Option<&(String, String)> {
+        let InZone::Column(column) = self.source(column) else { return None };
         self.0.zone_map(column)?.text_bounds(self.1)
     }
 }
@@ -149,6 +172,7 @@ impl BlockFile {
     pub(super) fn zone_map(&self, column: usize) -> Option<&ZoneMap> {
         match &self.columns[column].origin {
             Origin::Stored(layout) => layout.zone_map.get(),
+            Origin::Path(path) => self.zone_map(path.same_as()?),
             Origin::Unknown | Origin::Missing(_) => None,
         }
     }
@@ -206,21 +230,32 @@ impl BlockFile {
         DataFusionError::External(Box::new(error.with_context(context)))
     }
 
+    /// The column as it is wanted, under its stored name.
+    fn field(&self, column: usize) -> &Field {
+        self.columns[column].hidden.as_ref().unwrap_or_else(|| self.scan.table.stored.field(column))
+    }
+
     /// The column as the file was written with it.
     fn written(&self, column: usize) -> Option<&Field> {
+        if let Some(hidden) = &self.columns[column].hidden {
+            return Some(hidden);
+        }
         let (fields, name) =
             (self.pinned.entry.file.schema.stored.fields(), self.scan.table.stored.field(column).name());
         fields.get(column).into_iter().chain(fields.iter()).find(|field| field.name() == name).map(Arc::as_ref)
     }
 
     fn stays_encoded(&self, column: usize) -> bool {
-        stays_encoded(self.scan.mode, &self.scan.table, column)
+        stays_encoded(self.scan.mode, self.field(column))
     }
 
     /// Values in the table's type, with its names for nested fields.
     fn in_table(&self, column: usize, values: &ArrayRef) -> Result<ArrayRef> {
-        let table = &self.scan.table;
-        Ok(relabel(&adapt(values, table.stored.field(column))?, table.logical.field(column).data_type())?)
+        Ok(relabel(&adapt(values, self.field(column))?, self.logical_type(column))?)
+    }
+
+    fn logical_type(&self, column: usize) -> &DataType {
+        self.columns[column].hidden.as_ref().unwrap_or_else(|| self.scan.table.logical.field(column)).data_type()
     }
 
     async fn layout(&mut self) -> Result<Arc<FileLayout>> {
@@ -263,8 +298,63 @@ impl BlockFile {
         if !matches!(self.columns[column].origin, Origin::Unknown) {
             return Ok(());
         }
-        let scan = Arc::clone(&self.scan);
-        let field = scan.table.stored.field(column);
+        match PathColumn::of(self.field(column).name()) {
+            Some(path) => Box::pin(self.locate_path(column, path)).await,
+            None => self.locate_stored(column).await,
+        }
+    }
+
+    async fn locate_path(&mut self, column: usize, path: PathColumn) -> Result<()> {
+        let document = self.scan.table.logical.index_of(&path.column)?;
+        let name = self.field(document).name().clone();
+        let directory = self.directory(&name).await?;
+        let located = directory.as_ref().map_or(Some(Located::IN_TEXT), |directory| directory.locate(&path.keys));
+        let located = located.ok_or_else(|| self.failed(vortex_err!("the paths of column '{}' are corrupt", name)))?;
+        let stored = match located.column {
+            Some(stored) => Some(self.hidden(path_field(&name, stored.number, stored.values)).await?),
+            None => None,
+        };
+        let source = PathSource::new((path, self.logical_type(column)), &located, (document, stored), self.rows())?;
+        if source.parses(&(0..self.rows())) {
+            self.locate_stored(document).await?;
+        }
+        self.columns[column].origin = Origin::Path(Arc::new(source));
+        Ok(())
+    }
+
+    /// Of the `JSON` column with this stored name, if the file has one.
+    async fn directory(&mut self, document: &str) -> Result<Option<Arc<Directory>>> {
+        let (file, field) = (self.layout().await?, directory_field(document));
+        let known = file.directories.lock().get(document).cloned();
+        if known.is_some() || !file.has_column(field.name()) {
+            return Ok(known);
+        }
+        let (column, rows) = (self.hidden(field).await?, self.rows());
+        let last = self.stored_block(column, &(rows - 1..rows), false).await?.gather(&Rows::Range(0..1))?;
+        let text = last.as_string_view_opt().and_then(|texts| texts.iter().next()?).unwrap_or_default();
+        let corrupt = |error| self.failed(vortex_err!("the paths of column '{}' are corrupt: {}", document, error));
+        let directory = Arc::new(serde_json::from_str::<Directory>(text).map_err(corrupt)?);
+        if file.directories.lock().insert(document.to_owned(), Arc::clone(&directory)).is_none() {
+            self.keep_layout(directory.bytes());
+        }
+        Ok(Some(directory))
+    }
+
+    /// The place of a hidden column, which is located.
+    async fn hidden(&mut self, field: Field) -> Result<usize> {
+        let column = self.columns.iter().position(|column| column.hidden.as_ref() == Some(&field));
+        let column = column.unwrap_or_else(|| {
+            self.columns.push(Column { hidden: Some(field), ..Column::default() });
+            self.columns.len() - 1
+        });
+        self.locate_stored(column).await.map(|()| column)
+    }
+
+    async fn locate_stored(&mut self, column: usize) -> Result<()> {
+        if !matches!(self.columns[column].origin, Origin::Unknown) {
+            return Ok(());
+        }
+        let (scan, field) = (Arc::clone(&self.scan), self.field(column).clone());
         if self.written(column).is_none() {
             let value = match scan.table.defaults.get(field.name()) {
                 Some(value) => value.to_array()?,
@@ -275,7 +365,7 @@ impl BlockFile {
             return Ok(());
         }
         let file = self.layout().await?;
-        let (hash, stays_encoded) = (column_hash(scan.mode, &scan.table, column), self.stays_encoded(column));
+        let (hash, stays_encoded) = (field_hash(scan.mode, &field, self.logical_type(column)), self.stays_encoded(column));
         let mut known = file.columns.lock();
         if !known.contains_key(&hash) {
             let layout = file.column(field.name(), stays_encoded).map_err(|error| self.failed(error))?;
@@ -289,10 +379,14 @@ impl BlockFile {
 
     async fn load_zone_map(&mut self, column: usize) -> Result<()> {
         self.locate(column).await?;
+        let column = match &self.columns[column].origin {
+            Origin::Path(path) => path.bounded_by().unwrap_or(column),
+            _ => column,
+        };
         let Origin::Stored(layout) = self.columns[column].origin.clone() else { return Ok(()) };
         let Some(source) = layout.zones.as_ref().filter(|_| layout.zone_map.get().is_none()) else { return Ok(()) };
         let stored = self.read(column, source).await?;
-        let wanted = self.scan.table.stored.field(column);
+        let wanted = self.field(column);
         let map = ZoneMap::new(stored, &layout.dtype, self.rows(), self.written(column).unwrap_or(wanted), wanted);
         let bytes = map.bytes();
         if layout.zone_map.set(map).is_ok() {
@@ -302,10 +396,42 @@ impl BlockFile {
     }
 
     async fn block(&mut self, column: usize, rows: &Range<u64>, is_dense: bool) -> Result<ColumnBlock> {
+        match &self.columns[column].origin {
+            Origin::Path(path) => {
+                let path = Arc::clone(path);
+                Box::pin(self.path_block(&path, rows, is_dense)).await
+            }
+            _ => self.stored_block(column, rows, is_dense).await,
+        }
+    }
+
+    async fn path_block(&mut self, path: &Arc<PathSource>, rows: &Range<u64>, is_dense: bool) -> Result<ColumnBlock> {
+        if !path.only_parses(rows) {
+            self.scan.counts.json_rows_indexed.add(length(rows));
+        }
+        let stored = match path.column_for(rows) {
+            Some(column) => Some(self.stored_block(column, rows, is_dense).await?),
+            None => None,
+        };
+        if !path.parses(rows) {
+            return path.block(rows, stored, None);
+        }
+        let documents = match self.columns[path.document].documents.take().filter(|(known, _)| known == rows) {
+            Some((_, documents)) => documents,
+            None => {
+                let block = self.stored_block(path.document, rows, is_dense && path.only_parses(rows)).await?;
+                Arc::new(Documents::new(block, self.scan.counts.json_rows_parsed.clone()))
+            }
+        };
+        self.columns[path.document].documents = Some((rows.clone(), Arc::clone(&documents)));
+        path.block(rows, stored, Some(documents))
+    }
+
+    async fn stored_block(&mut self, column: usize, rows: &Range<u64>, is_dense: bool) -> Result<ColumnBlock> {
         let layout = match &self.columns[column].origin {
             Origin::Stored(layout) => Arc::clone(layout),
             Origin::Missing(chunk) => return Ok(ColumnBlock::new(vec![(Arc::clone(chunk), 0..length(rows))])),
-            Origin::Unknown => return Err(self.failed(vortex_err!("column {} was not located", column))),
+            Origin::Unknown | Origin::Path(_) => return Err(self.failed(vortex_err!("column {} was not located", column))),
         };
         let (numbers, mut parts) = (layout.overlapping(rows), Vec::new());
         // Old chunks go first, so that new ones reuse their memory, but their dictionary stays.
@@ -378,7 +504,7 @@ impl BlockFile {
         let is_shared = leaf.source.is_shared;
         let own_segments = leaf.source.segments.iter().filter(|_| !is_shared);
         let mut bytes: usize = own_segments.map(|segment| slack(length(&segment.range))).sum();
-        let wanted = self.scan.table.stored.field(column);
+        let wanted = self.field(column);
         let chunk = match &dictionary {
             Some(dictionary) => Chunk::coded(array, Arc::clone(dictionary))?,
             None if self.stays_encoded(column) && !is_shared => Chunk::new(array, wanted)?,
@@ -419,7 +545,7 @@ impl BlockFile {
             return Ok(known);
         }
         let array = self.read(column, &values.source).await?;
-        let dictionary = Arc::new(Dictionary::new(array, self.scan.table.stored.field(column))?);
+        let dictionary = Arc::new(Dictionary::new(array, self.field(column))?);
         *values.decoded.lock() = Arc::downgrade(&dictionary);
         Ok(dictionary)
     }
@@ -462,7 +588,14 @@ impl BlockFile {
             leaf.rows.start < rows.end || later.get(next).is_some_and(|zone| zone * (ZONE_ROWS as u64) < leaf.rows.end)
         };
         let (mut wanted, mut is_due) = (Vec::new(), false);
-        for column in columns {
+        let sources = columns.iter().flat_map(|column| match &self.columns[*column].origin {
+            Origin::Path(path) => [path.column_for(rows), path.parses(rows).then_some(path.document)],
+            _ => [Some(*column), None],
+        });
+        let mut stored: Vec<usize> = sources.flatten().collect();
+        stored.sort_unstable();
+        stored.dedup();
+        for column in &stored {
             let Column { origin: Origin::Stored(layout), held, .. } = &self.columns[*column] else { continue };
             let now = layout.overlapping(rows);
             let is_sequential = held.iter().any(|held| (now.start..=now.end).contains(&(held.number + 1)));
@@ -492,15 +625,18 @@ impl BlockFile {
     }
 }
 
-fn stays_encoded(mode: Mode, table: &TableSchema, column: usize) -> bool {
-    mode != Mode::Plain && is_flat(table.stored.field(column).data_type())
+fn stays_encoded(mode: Mode, field: &Field) -> bool {
+    mode != Mode::Plain && is_flat(field.data_type())
 }
 
 /// See [`ChunkId::column`].
 fn column_hash(mode: Mode, table: &TableSchema, column: usize) -> u64 {
-    let (field, mut hasher) = (table.stored.field(column), DefaultHasher::new());
-    let wanted = table.logical.field(column).data_type();
-    (field.name(), field.data_type(), wanted, stays_encoded(mode, table, column)).hash(&mut hasher);
+    field_hash(mode, table.stored.field(column), table.logical.field(column).data_type())
+}
+
+fn field_hash(mode: Mode, field: &Field, wanted: &DataType) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (field.name(), field.data_type(), wanted, stays_encoded(mode, field)).hash(&mut hasher);
     hasher.finish()
 }
 

@@ -29,6 +29,7 @@ use vortex::layout::layouts::zoned::Zoned;
 use super::zone_map::ZoneMap;
 use crate::cache::admission::Uses;
 use crate::cache::column_block::{Dictionary, ZONE_ROWS};
+use crate::format::json_index::Directory;
 use crate::format::session::read_session;
 
 /// About what a parsed layout takes, here and in Vortex.
@@ -151,6 +152,8 @@ pub(super) struct FileLayout {
     pub(super) modified: Option<SystemTime>,
     /// By the hash that also names their chunks.
     pub(super) columns: Mutex<HashMap<u64, Arc<ColumnLayout>>>,
+    /// By the stored names of their `JSON` columns.
+    pub(super) directories: Mutex<HashMap<String, Arc<Directory>>>,
     footer: Footer,
     bytes: AtomicUsize,
 }
@@ -159,12 +162,16 @@ impl FileLayout {
     pub(super) fn new(footer: Footer, modified: Option<SystemTime>) -> Self {
         let columns = footer.dtype().as_struct_fields_opt().map_or(0, |fields| fields.nfields());
         let bytes = footer.approx_byte_size().unwrap_or_default() + columns * NODE_BYTES;
-        Self { modified, columns: Mutex::default(), footer, bytes: AtomicUsize::new(bytes) }
+        Self { modified, columns: Mutex::default(), directories: Mutex::default(), footer, bytes: AtomicUsize::new(bytes) }
     }
 
     /// Counts more memory, and returns all of it.
     pub(super) fn grow(&self, bytes: usize) -> usize {
         self.bytes.fetch_add(bytes, Ordering::Relaxed) + bytes
+    }
+
+    pub(super) fn has_column(&self, name: &str) -> bool {
+        self.footer.dtype().as_struct_fields_opt().is_some_and(|fields| fields.find(name).is_some())
     }
 
     /// Walks the column with this stored name. With `keeps_codes`, dictionaries stay apart from their codes.

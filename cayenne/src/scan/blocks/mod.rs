@@ -11,6 +11,7 @@
 //! * [`condition`]: turns predicates into tests, which [`select`] applies to a zone; [`like`] is a faster `LIKE`;
 //! * [`file`]: gets a file's chunks from the cache or reads them;
 //! * [`layout`] and [`zone_map`]: where they are, and their bounds, which `zone_bounds` gives to compaction;
+//! * [`paths`]: the columns that hold JSON paths;
 //! * [`preload`]: fills the cache for a partition that has moved;
 //! * [`decode`]: the columns that Vortex decodes;
 //! * [`bytes`]: reads from memory, disk or the cold tier.
@@ -27,6 +28,7 @@ mod file;
 mod hints;
 mod layout;
 mod like;
+mod paths;
 mod preload;
 mod select;
 mod stream;

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::{Arc, Weak};
 
 use ancho_kernels::filter::Filter;
+use ancho_kernels::json_paths::numbers::Number;
 pub(super) use ancho_kernels::masks::{count_bits, full_words};
 use ancho_kernels::masks::{keep_nth, positions};
 use ancho_types::key_filter::KeySet;
@@ -118,9 +119,12 @@ impl Block {
             }
             Test::Keys { column, keys } => self.keep_keys(*column, keys, rows, words) && keys.bitmap().is_some(),
             Test::Null { column, is_null } => {
-                self.columns[*column].as_ref()?.test_chunks(rows, words, &mut |chunk, rows, _, words| {
-                    chunk.keep_nulls(rows.start, *is_null, words);
-                    true
+                let values = self.columns[*column].as_ref()?;
+                values.digits_of.as_ref().unwrap_or(values).test_chunks(rows, words, &mut |chunk, rows, _, words| {
+                    if chunk.knows_nulls() {
+                        chunk.keep_nulls(rows.start, *is_null, words);
+                    }
+                    chunk.knows_nulls()
                 })
             }
             Test::Pair { left, right, comparison } => {
@@ -135,6 +139,16 @@ impl Block {
                         true
                     })
                 })
+            }
+            Test::Text { predicate, low: Some(low), high: Some(high) } if low == high => {
+                let Some(integers) = self.columns[predicate.columns[0]].as_ref()?.digits_of.as_ref() else {
+                    return self.apply_to_values(predicate, rows, words);
+                };
+                let Some(wanted) = Number::parse(low).and_then(Number::integer) else {
+                    words.fill(0);
+                    return Some(true);
+                };
+                integers.keep(rows, Filter::Range(wanted, wanted), words)
             }
             Test::Text { predicate, .. } | Test::Values(predicate) => self.apply_to_values(predicate, rows, words)?,
             Test::And(tests) => tests.iter().filter(|test| !self.apply(test, rows, words)).count() == 0,

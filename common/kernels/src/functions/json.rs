@@ -99,7 +99,7 @@ fn container(
 }
 
 #[inline(always)]
-fn space(text: &[u8], mut at: usize) -> usize {
+pub(crate) fn space(text: &[u8], mut at: usize) -> usize {
     while let Some(b' ' | b'\t' | b'\n' | b'\r') = text.get(at) {
         at += 1;
     }
@@ -108,7 +108,7 @@ fn space(text: &[u8], mut at: usize) -> usize {
 
 /// Also says whether it has an escape.
 #[inline(always)]
-fn string(text: &[u8], mut at: usize) -> Option<(usize, bool)> {
+pub(crate) fn string(text: &[u8], mut at: usize) -> Option<(usize, bool)> {
     const ONES: u64 = u64::MAX / 255;
     let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word;
     let equal = |word: u64, byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
