@@ -11,7 +11,7 @@ mod table;
 mod values;
 
 #[doc(hidden)]
-pub use ancho_types::counting;
+pub use ancho_types::{counting, json_paths};
 pub use ancho_types::{digits, key_filter, measure, sketch};
 
 pub use self::{

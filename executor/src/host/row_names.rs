@@ -8,6 +8,7 @@ use std::{
 use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
+    json_paths::is_path,
     plan::{host::LocalScan, row_ids},
 };
 use arrow::{
@@ -219,5 +220,11 @@ impl ExecutionPlan for RowNamesExec {
 
 /// The table's own columns of a scanned schema.
 pub(super) fn own_schema(schema: &Schema) -> Schema {
-    Schema::new(schema.fields()[..row_ids::own_columns(schema)].to_vec())
+    Schema::new(schema.fields()[..row_ids::own_columns(schema) - json_paths(schema).len()].to_vec())
+}
+
+/// The JSON paths that follow those.
+pub(super) fn json_paths(schema: &Schema) -> &[FieldRef] {
+    let before_row_ids = &schema.fields()[..row_ids::own_columns(schema)];
+    &before_row_ids[before_row_ids.iter().take_while(|field| !is_path(field.name())).count()..]
 }

@@ -31,7 +31,7 @@ use datafusion::{
 use super::{
     PartitionHost,
     deferred_scan::DeferredScanExec,
-    row_names::{WantedColumns, own_schema},
+    row_names::{WantedColumns, json_paths, own_schema},
 };
 use crate::{
     metric,
@@ -153,7 +153,7 @@ impl PartitionHost {
                 pin = Box::pin(pin.with_uncommitted_columns(edits)).await.map_err(failed)?;
             }
             check_columns(request, &pin)?;
-            pins.push((wanted.partition, pin));
+            pins.push((wanted.partition, pin.with_json_paths(json_paths(&request.schema))));
         }
         Ok(pins)
     }

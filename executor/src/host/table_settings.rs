@@ -77,6 +77,7 @@ impl KnownSettings {
         partition.set_vacuum(vacuum(&options));
         if version >= ClusterVersion::V4 {
             partition.describe_uploads();
+            partition.store_json_paths();
         }
         partition.keep_files(self.0.lock().get(&table).is_some_and(|known| known.params.contains_key(COPIES_FILES)));
         // Before that version, the option that turns it off is refused.

@@ -80,6 +80,7 @@ impl PartitionHost {
         // Here and not with the assignment, which need not change when the cluster is finalized.
         if self.cluster.version() >= ClusterVersion::V4 {
             partition.store_vector_differences();
+            partition.store_json_paths();
         }
         self.aggregates.written(partition);
         self.note_follower(partition);

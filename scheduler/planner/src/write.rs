@@ -172,7 +172,7 @@ fn scanned_partitions(plan: &Arc<dyn ExecutionPlan>, table: &Table) -> Option<BT
     while let Some(plan) = pending.pop() {
         if let Some(scan) = plan.downcast_ref::<CayenneScanExec>() {
             let source = scan.source();
-            if source.table_id == table.id && source.schema.fields().len() > table.schema.0.fields().len() {
+            if source.table_id == table.id && ancho_common::row_ids::are_in(&source.schema) {
                 scanned.get_or_insert_default().extend(source.partitions.iter().map(|placed| placed.scan.partition));
             }
         }

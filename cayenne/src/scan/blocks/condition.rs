@@ -384,7 +384,11 @@ fn compile(expr: &Expr, table: &Schema) -> Result<Test> {
     if let Some(test) = null_test(expr, table) {
         return Ok(test);
     }
-    if only.is_some_and(DataType::is_string) {
+    // As a test of its own, one for NULL is decided by bounds.
+    let begins_with_null_test = expr
+        .downcast_ref::<BinaryExpr>()
+        .is_some_and(|binary| *binary.op() == Operator::And && null_test(binary.left(), table).is_some());
+    if only.is_some_and(DataType::is_string) && !begins_with_null_test {
         let (low, high) = text_range(expr).unwrap_or_default();
         return Ok(Test::Text { predicate: Bound::new(expr, table)?, low, high });
     }

@@ -50,6 +50,13 @@ pub fn own_columns(schema: &Schema) -> usize {
     }
 }
 
+/// Whether a scanned schema has them.
+#[doc(hidden)]
+#[must_use]
+pub fn are_in(schema: &Schema) -> bool {
+    own_columns(schema) < schema.fields().len()
+}
+
 /// Refuses column names that are kept for hidden columns.
 ///
 /// # Errors

@@ -636,7 +636,7 @@ fn for_storage(mut request: LocalScan) -> LocalScan {
 }
 
 /// Metrics of the storage engine that say how much of what is stored was read.
-const READING: [&str; 20] = [
+const READING: [&str; 22] = [
     "reads_ahead",
     "blocks_cached",
     "blocks_decoded",
@@ -657,6 +657,8 @@ const READING: [&str; 20] = [
     "reads",
     "rows_by_key",
     "rows_read_late",
+    "json_rows_indexed",
+    "json_rows_parsed",
 ];
 /// Begin those that say which secondary index served, what the index of the primary key did, and where the states of a
 /// maintained aggregate came from.

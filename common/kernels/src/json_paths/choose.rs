@@ -13,7 +13,9 @@ const ROWS_PER_VALUE: usize = 50;
 /// A type must fit this share of a path's values.
 const FITTING_PERCENT: usize = 97;
 /// Columns of strings that do not repeat are added while all columns take less than the documents' text divided by this.
-const TEXT_PER_COLUMNS: usize = 8;
+const TEXT_PER_COLUMNS: usize = 10;
+/// What a compressed string takes beside its characters.
+const STRING_BYTES: usize = 2;
 
 /// What the sample has at a path.
 #[derive(Default, Clone)]
@@ -73,12 +75,25 @@ pub(super) fn columns(paths: &[Sampled<'_>], documents: &[&str], most: usize) ->
 fn candidate(path: usize, values: &[Cow<'_, str>]) -> Candidate {
     let count = values.len();
     let distinct: HashSet<&str> = values.iter().map(AsRef::as_ref).collect();
-    let length: usize = distinct.iter().map(|value| value.len()).sum();
     let kind = number_kind(values).unwrap_or(Kind::Text);
     let is_unique_text = kind == Kind::Text && distinct.len() * 100 > count * 96;
-    // A digit, and a character of a compressed string, has about 3 bits.
-    let (plain, coded) = (length * count / distinct.len() * 3 / 8, count * (distinct.len().ilog2() as usize + 1) / 8);
-    Candidate { path, kind, count, bytes: if distinct.len() * 2 > count { plain } else { coded }, is_unique_text }
+    let bytes = match distinct.len() * 2 > count {
+        true => plain_bits(values) / 8 + if kind == Kind::Text { STRING_BYTES * count } else { 0 },
+        false => count * (distinct.len().ilog2() as usize + 1) / 8,
+    };
+    Candidate { path, kind, count, bytes, is_unique_text }
+}
+
+/// About what values take without a dictionary: each byte has the bits that tell it from the others at its position.
+fn plain_bits(values: &[Cow<'_, str>]) -> usize {
+    let mut positions = vec![(0_usize, [false; 256]); MAX_COLUMN_VALUE_BYTES];
+    for value in values {
+        for ((count, seen), byte) in positions.iter_mut().zip(value.bytes()) {
+            (*count, seen[usize::from(byte)]) = (*count + 1, true);
+        }
+    }
+    let bits = |seen: &[bool]| seen.iter().filter(|seen| **seen).count().next_power_of_two().ilog2() as usize;
+    positions.iter().map(|(count, seen)| count * bits(seen)).sum()
 }
 
 fn number_kind(values: &[Cow<'_, str>]) -> Option<Kind> {

@@ -5,6 +5,7 @@ use ancho_common::{
     alter::uncommitted,
     error::Error,
     ids::PartitionId,
+    json_paths::PathColumn,
     partition::{PartitionKey, Partitioner, key},
     plan::{
         parameters::revealed,
@@ -12,10 +13,11 @@ use ancho_common::{
         scan::{CayenneScanExec, PlacedPartition, ScanSource, estimated_width},
         stable_scan::StableScanExec,
     },
+    table_options::aggregates::MAINTAINED_AGGREGATES,
 };
 use ancho_control::state::{ColumnSummary, Partition, Table, lookup::still_loading};
 use ancho_macros::async_trait;
-use arrow::datatypes::{DataType, SchemaRef};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::{
     catalog::Session,
     common::{ColumnStatistics, Constraints, ScalarValue, Statistics, stats::Precision},
@@ -49,7 +51,7 @@ pub(crate) struct OnlyPartitions(pub(crate) BTreeSet<PartitionId>);
 #[derive(Debug)]
 pub struct AnchoTable {
     table: Arc<Table>,
-    /// The table's columns, or these and the names of its rows.
+    /// The table's columns, then any JSON paths, then any names of its rows.
     schema: SchemaRef,
     /// The start of `schema` that statements see.
     shown: SchemaRef,
@@ -76,6 +78,35 @@ impl AnchoTable {
     pub fn with_row_ids(table: Arc<Table>) -> Self {
         let shown = row_ids::with_row_ids(&table.schema.0);
         Self { schema: uncommitted::marked_like(Arc::clone(&shown), &table.schema.0), shown, ..Self::new(table) }
+    }
+
+    /// The same with one more [path column](ancho_common::json_paths), and its position.
+    pub(crate) fn with_path(&self, path: Field) -> (Self, usize) {
+        let (position, mut fields) = (row_ids::own_columns(&self.schema), self.schema.fields().to_vec());
+        fields.insert(position, Arc::new(path));
+        let schema = Arc::new(Schema::new_with_metadata(fields, self.schema.metadata().clone()));
+        (Self { shown: Arc::clone(&schema), schema, ..Self::new(Arc::clone(&self.table)) }, position)
+    }
+
+    /// Whether its scan may have paths into this column. Only owners of this release compute them, and a maintained aggregate
+    /// whose filter reads the column is faster.
+    pub(crate) fn takes_paths(&self, session: &SessionState, column: &str) -> bool {
+        let past = session.config().get_extension::<PastTables>();
+        let has_moved = past.as_ref().and_then(|past| past.newest()).is_some_and(|newest| {
+            self.table.partitions.values().any(|read| {
+                newest.find_partition(read.id).is_some_and(|(_, now)| precedes_primary(now, read.version))
+            })
+        });
+        let is_maintained = self.table.params.get(MAINTAINED_AGGREGATES).is_some_and(|views| views.contains(column));
+        let topology = session.config().get_extension::<Topology>();
+        let is_one_release = topology.is_some_and(|topology| topology.of_other_releases().is_empty());
+        self.shown == self.schema && is_one_release && !has_moved && !is_maintained
+    }
+
+    /// The column itself, or the `JSON` column of a path.
+    fn stored_column(&self, column: usize) -> usize {
+        let path = PathColumn::of(self.schema.field(column).name());
+        path.and_then(|path| self.schema.index_of(&path.column).ok()).unwrap_or(column)
     }
 
     /// Estimates, hidden columns included.
@@ -110,9 +141,10 @@ impl AnchoTable {
         let is_former = topology.state.tables.get(&self.table.id).is_some_and(|now| now.version > self.table.version);
         if let Some(reads) = session.config().get_extension::<ReadSet>().filter(|_| !is_former) {
             let is_in_utc = session.config().get_extension::<Scope>().is_none_or(|scope| scope.time_zone.is_none());
-            reads.record(&self.table, &Scan { partitions: &kept, projection, filters, is_in_utc });
+            let columns = projection.map(|read| read.iter().map(|column| self.stored_column(*column)).collect());
+            reads.record(&self.table, &Scan { partitions: &kept, projection: columns.as_ref(), filters, is_in_utc });
         }
-        let named = self.schema.fields().len() > self.table.schema.0.fields().len();
+        let named = row_ids::are_in(&self.schema);
         let others = session.config().get_extension::<QueryTables>().unwrap_or_default();
         let group = session.config().get_extension::<ComputeGroup>();
         let partitions = topology.place_among(&self.table, &kept, named, &others.0, group.as_deref())?;

@@ -9,6 +9,7 @@ mod filters;
 
 use std::{rc::Rc, sync::Arc};
 
+use ancho_common::json_paths::is_path;
 use ancho_common::plan::scan::CayenneScanExec;
 use ancho_control::state::{ClusterState, Table};
 use datafusion::{
@@ -53,13 +54,16 @@ fn pruning_keys(node: &Arc<dyn ExecutionPlan>) -> Vec<&Arc<dyn PhysicalExpr>> {
 
 /// The `keys` above the scan are matched by name. A wrong match only keeps an order as it is.
 fn count(scan: &CayenneScanExec, table: &Table, keys: &[String], counts: &FilterCounts) {
-    let Some(Restricted { selective, wide: mut others }) = filters::restricted_columns(scan, table) else {
+    let Some(Restricted { mut selective, wide: mut others }) = filters::restricted_columns(scan, table) else {
         counts.add(table.id, &[]);
         return;
     };
+    // No order can be by a JSON path.
+    selective.retain(|name| !is_path(name));
     counts.add(table.id, &selective);
     let schema = &scan.source().schema;
     others.extend(keys.iter().map(String::as_str).filter(|key| schema.column_with_name(key).is_some()));
+    others.retain(|name| !is_path(name));
     others.sort_unstable();
     others.dedup();
     // Maintained aggregates read no rows.

@@ -15,6 +15,7 @@ mod infinite_columns;
 pub mod join_distribution;
 pub mod join_filters;
 pub mod join_selection;
+mod json_paths;
 pub(crate) mod long_lists;
 pub(crate) mod maintained;
 mod policy_barriers;

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_core::{compute::task, error::Error, row_ids, tree::Tree};
+use ancho_core::{compute::task, error::Error, json_paths::is_path, row_ids, tree::Tree};
 use ancho_proto::v1;
 use ancho_semantics::figures::{Figures, counted};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
@@ -97,7 +97,7 @@ impl SmallTableExec {
         let source = original.source();
         // A staged write changes under its ID, and a version number can recur after a restore.
         let immutable = source.partitions.iter().all(|p| p.scan.staged.is_none() && p.scan.write_id.is_some());
-        let has_row_ids = row_ids::own_columns(&source.schema) < source.schema.fields().len();
+        let has_hidden = row_ids::are_in(&source.schema) || source.schema.fields().iter().any(|f| is_path(f.name()));
         // Dynamic filters only save work.
         let conjuncts = original.predicates().iter().flat_map(split_conjunction);
         let predicate = conjunction_opt(conjuncts.filter(|c| !c.is::<DynamicFilterPhysicalExpr>()).cloned());
@@ -106,7 +106,7 @@ impl SmallTableExec {
             None => false,
         };
         let is_derived = original.aggregate().is_some() || original.changes().is_some();
-        if !immutable || has_row_ids || fallible || original.limit().is_some() || is_derived {
+        if !immutable || has_hidden || fallible || original.limit().is_some() || is_derived {
             return Ok(None);
         }
         let filtered = predicate.iter().flat_map(collect_columns).map(|column| column.index());

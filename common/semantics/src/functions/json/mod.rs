@@ -1,6 +1,7 @@
 //! JSON functions, with DuckDB's meanings. They work on the text, so numbers and the order of keys stay as written.
 mod arrays;
 mod concat;
+mod constant_paths;
 mod decimal;
 mod edit;
 mod evaluate;
@@ -30,6 +31,9 @@ use datafusion::{
         sqlparser::ast::{ArrayElemTypeDef, DataType as SqlType},
     },
 };
+
+#[doc(hidden)]
+pub use self::constant_paths::ConstantPath;
 
 /// The function that `CAST(x AS JSON)` becomes.
 pub const CAST: &str = "ancho_json";

@@ -2,6 +2,7 @@
 use std::{borrow::Cow, sync::Arc};
 
 use ancho_core::{limits::memory, text_types::TextType};
+use ancho_kernels::json_paths::text::unescaped;
 use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, StringViewBuilder},
     datatypes::{DataType, Int64Type},
@@ -109,7 +110,7 @@ pub(super) fn as_json(value: &str) -> Result<Option<Cow<'_, str>>> {
 pub(super) fn as_text(value: &str) -> Result<Option<Cow<'_, str>>> {
     match value {
         "null" => Ok(None),
-        _ if value.starts_with('"') => Ok(Some(path::unquoted(value)?)),
+        _ if value.starts_with('"') => Ok(Some(unescaped(&value[1..value.len() - 1]))),
         _ => as_json(value),
     }
 }

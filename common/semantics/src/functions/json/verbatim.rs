@@ -1,6 +1,7 @@
 //! Parts of a document as PostgreSQL gives them: spaced as written, and with the last value of a repeated key.
 use std::{borrow::Cow, slice, sync::Arc};
 
+use ancho_kernels::json_paths::text::unescaped;
 use arrow::{
     array::ArrayRef,
     datatypes::DataType::{Int64, Utf8View},
@@ -75,7 +76,7 @@ fn as_texts(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     text_column(rows, &mut |index| {
         Ok(match Row::new(arguments, index).map(|row| row.text(0)) {
             None | Some("null") => None,
-            Some(string) if matches!(string.as_bytes(), [b'"', .., b'"']) => Some(path::unquoted(string)?),
+            Some(string) if matches!(string.as_bytes(), [b'"', .., b'"']) => Some(unescaped(&string[1..string.len() - 1])),
             Some(other) => Some(Cow::Borrowed(other)),
         })
     })

@@ -38,7 +38,7 @@ use crate::{
         distinct, exchanges,
         infinite_columns::may_be_infinite,
         join_distribution::SpreadJoins,
-        join_filters,
+        join_filters, json_paths,
         maintained::UseMaintainedAggregates,
         policy_barriers::FencePolicies,
         projections::PushProjections,
@@ -147,6 +147,8 @@ pub static PHASES: &[(&str, &[Entry])] = &[
             "The keys of a filtered input filter scans beyond a shuffle or broadcast"),
     ]),
     ("finishing", &[
+        optional("ancho_json_paths", Finish(json_paths::rewrite),
+            "Scans read the constant paths into `JSON` columns, and casts of them, from path columns"),
         optional("ancho_source_aggregates", Finish(source_aggregates::push_down),
             "PostgreSQL and MySQL compute the aggregates of a dataset that is not accelerated"),
         optional("ancho_distinct_as_grouping", Finish(|plan, session| Ok(distinct::as_grouping(plan, session))),
