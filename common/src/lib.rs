@@ -7,8 +7,8 @@ pub use ancho_core::{
 };
 #[doc(hidden)]
 pub use ancho_core::{
-    compute_group, disk, duty, export, heap, holds, ignored, json_paths, literals, notice, parameters, postgres, probe, row_hash,
-    spool, tree, usage,
+    compute_group, disk, duty, export, heap, holds, ignored, json_paths, literals, notice, parameters, postgres, probe,
+    row_hash, spool, tree, usage,
 };
 pub use ancho_exec::{assertion, figures, files, functions, operators, plan, workarounds};
 

@@ -106,7 +106,9 @@ impl JsonColumns {
 
     fn choose(&mut self) -> Result<()> {
         // Half of the pool stays for what a write cannot do without.
-        let room = |pool: &dyn MemoryPool| (limit(pool) / POOL_PER_FILE).min((limit(pool) / 2).saturating_sub(pool.reserved()));
+        let room = |pool: &dyn MemoryPool| {
+            (limit(pool) / POOL_PER_FILE).min((limit(pool) / 2).saturating_sub(pool.reserved()))
+        };
         let mut spare = self.pool.as_deref().map_or(usize::MAX, room) / COLUMN_BYTES;
         let mut documents = Vec::new();
         for (column, _) in self.schema.logical.fields().iter().enumerate().filter(|(_, field)| is_json(field)) {

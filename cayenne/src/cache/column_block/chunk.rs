@@ -8,7 +8,9 @@ use ancho_kernels::filter::Filter;
 use ancho_kernels::integers::{Integers, Selection};
 use ancho_kernels::masks::{bits_at, full_words, pick_bits, positions};
 use ancho_types::string_views;
-use arrow::array::{Array, ArrayData, ArrayRef, AsArray, BooleanArray, StringViewArray, UInt32Array, make_array, new_null_array};
+use arrow::array::{
+    Array, ArrayData, ArrayRef, AsArray, BooleanArray, StringViewArray, UInt32Array, make_array, new_null_array,
+};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::{cast, filter, take};
 use arrow::datatypes::{ArrowNativeType, DataType, Decimal128Type};
@@ -132,7 +134,8 @@ impl Chunk {
 
     /// About the largest size of [`Self::expanded`].
     pub(crate) fn expanded_bytes(&self) -> Option<usize> {
-        let is_slow = matches!(self.form, Form::Text(_) | Form::Lazy(Lazy { is_stored: true, .. })) || self.bits().is_some_and(|integers| !integers.is_fast());
+        let is_slow = matches!(self.form, Form::Text(_) | Form::Lazy(Lazy { is_stored: true, .. }))
+            || self.bits().is_some_and(|integers| !integers.is_fast());
         is_slow.then(|| self.row_bytes() * self.len)
     }
 

@@ -84,7 +84,8 @@ impl Chunk {
 impl ColumnBlock {
     /// The same rows of other chunks, if there is one for each.
     pub(crate) fn mapped(&self, map: &dyn Fn(&Chunk) -> Option<Chunk>) -> Option<Self> {
-        let other = |part: &Part| Some(Part { chunk: Arc::new(map(&part.chunk)?), rows: part.rows.clone(), shift: part.shift });
+        let other =
+            |part: &Part| Some(Part { chunk: Arc::new(map(&part.chunk)?), rows: part.rows.clone(), shift: part.shift });
         Some(Self { parts: self.parts.iter().map(other).collect::<Option<_>>()?, digits_of: None })
     }
 }

@@ -134,7 +134,11 @@ impl Column {
             DType::Utf8(_) => Box::new(Strings::new(dtype)),
             _ => Box::new(Numbers::new(dtype)),
         };
-        let work = Work { context: session.create_execution_ctx(), schemes: Arc::clone(&strategy.schemes), pieces: Vec::new() };
+        let work = Work {
+            context: session.create_execution_ctx(),
+            schemes: Arc::clone(&strategy.schemes),
+            pieces: Vec::new(),
+        };
         Self { encoder, zones: ZoneMap::new(dtype), work, zone: Vec::new(), rows: 0 }
     }
 

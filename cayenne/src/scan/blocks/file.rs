@@ -365,7 +365,8 @@ impl BlockFile {
             return Ok(());
         }
         let file = self.layout().await?;
-        let (hash, stays_encoded) = (field_hash(scan.mode, &field, self.logical_type(column)), self.stays_encoded(column));
+        let (hash, stays_encoded) =
+            (field_hash(scan.mode, &field, self.logical_type(column)), self.stays_encoded(column));
         let mut known = file.columns.lock();
         if !known.contains_key(&hash) {
             let layout = file.column(field.name(), stays_encoded).map_err(|error| self.failed(error))?;
@@ -431,7 +432,9 @@ impl BlockFile {
         let layout = match &self.columns[column].origin {
             Origin::Stored(layout) => Arc::clone(layout),
             Origin::Missing(chunk) => return Ok(ColumnBlock::new(vec![(Arc::clone(chunk), 0..length(rows))])),
-            Origin::Unknown | Origin::Path(_) => return Err(self.failed(vortex_err!("column {} was not located", column))),
+            Origin::Unknown | Origin::Path(_) => {
+                return Err(self.failed(vortex_err!("column {} was not located", column)));
+            }
         };
         let (numbers, mut parts) = (layout.overlapping(rows), Vec::new());
         // Old chunks go first, so that new ones reuse their memory, but their dictionary stays.

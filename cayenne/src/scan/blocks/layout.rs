@@ -162,7 +162,13 @@ impl FileLayout {
     pub(super) fn new(footer: Footer, modified: Option<SystemTime>) -> Self {
         let columns = footer.dtype().as_struct_fields_opt().map_or(0, |fields| fields.nfields());
         let bytes = footer.approx_byte_size().unwrap_or_default() + columns * NODE_BYTES;
-        Self { modified, columns: Mutex::default(), directories: Mutex::default(), footer, bytes: AtomicUsize::new(bytes) }
+        Self {
+            modified,
+            columns: Mutex::default(),
+            directories: Mutex::default(),
+            footer,
+            bytes: AtomicUsize::new(bytes),
+        }
     }
 
     /// Counts more memory, and returns all of it.

@@ -27,7 +27,9 @@ const MAX_LIST_BYTES: usize = 8 << 20;
 pub enum Kind {
     Integer,
     /// See [`print_double`](super::numbers::print_double).
-    Double { padding: u32 },
+    Double {
+        padding: u32,
+    },
     Text,
 }
 

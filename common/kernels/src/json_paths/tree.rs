@@ -92,7 +92,8 @@ impl Tree {
             return *known;
         }
         let depth = above.depth + 1;
-        if number > MAX_PATHS || above.children.len() >= MAX_CHILDREN || depth > MAX_DEPTH || key.len() > MAX_KEY_BYTES {
+        if number > MAX_PATHS || above.children.len() >= MAX_CHILDREN || depth > MAX_DEPTH || key.len() > MAX_KEY_BYTES
+        {
             above.unknown_keys_from.get_or_insert(self.row);
             return 0;
         }

@@ -8,6 +8,7 @@ mod implementations;
 mod index_joins;
 mod join_filters;
 mod join_order;
+mod json_paths;
 mod plan_cache;
 mod range_joins;
 mod reduction;

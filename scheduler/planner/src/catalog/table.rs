@@ -93,9 +93,10 @@ impl AnchoTable {
     pub(crate) fn takes_paths(&self, session: &SessionState, column: &str) -> bool {
         let past = session.config().get_extension::<PastTables>();
         let has_moved = past.as_ref().and_then(|past| past.newest()).is_some_and(|newest| {
-            self.table.partitions.values().any(|read| {
-                newest.find_partition(read.id).is_some_and(|(_, now)| precedes_primary(now, read.version))
-            })
+            self.table
+                .partitions
+                .values()
+                .any(|read| newest.find_partition(read.id).is_some_and(|(_, now)| precedes_primary(now, read.version)))
         });
         let is_maintained = self.table.params.get(MAINTAINED_AGGREGATES).is_some_and(|views| views.contains(column));
         let topology = session.config().get_extension::<Topology>();

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use ancho_kernels::json_paths::numbers::{EXACT_DIGITS, Number, power_of_ten, print_double, print_integer};
 use ancho_types::json_paths::Part;
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Decimal256Array, Float64Array, Int64Array, StringViewArray, StringViewBuilder,
-    new_null_array,
+    Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Decimal256Array, Float64Array, Int64Array,
+    StringViewArray, StringViewBuilder, new_null_array,
 };
 use arrow::compute::{cast, is_not_null, nullif};
 use arrow::datatypes::{DataType, Decimal128Type, Decimal256Type, Float64Type, Int64Type, i256};
@@ -83,7 +83,8 @@ fn precision_and_scale(to: &DataType) -> Option<(u32, u32)> {
 }
 
 fn fits_decimal(whole: u64, fraction_digits: u32, to: &DataType) -> bool {
-    precision_and_scale(to).is_some_and(|(precision, scale)| fraction_digits <= scale && digits(whole) + scale <= precision)
+    precision_and_scale(to)
+        .is_some_and(|(precision, scale)| fraction_digits <= scale && digits(whole) + scale <= precision)
 }
 
 /// What turns digits with so many after the point into those of a decimal type.
@@ -144,15 +145,16 @@ fn plain_values(texts: &StringViewArray, to: &DataType) -> Result<ArrayRef> {
     let decimal = |found: Option<(Number, &str)>| found.map(|(number, _)| number).filter(fitting).and_then(scaled);
     Ok(match to {
         DataType::Boolean => Arc::new(texts.iter().map(|text| text?.parse::<bool>().ok()).collect::<BooleanArray>()),
-        DataType::Float64 => {
-            Arc::new(numbers.map(|found| found.and_then(|(number, text)| number.double(text))).collect::<Float64Array>())
-        }
+        DataType::Float64 => Arc::new(
+            numbers.map(|found| found.and_then(|(number, text)| number.double(text))).collect::<Float64Array>(),
+        ),
         DataType::Decimal128(..) => {
             let values = numbers.map(|found| decimal(found).map(|(digits, factor)| digits * factor));
             Arc::new(values.collect::<Decimal128Array>().with_data_type(to.clone()))
         }
         DataType::Decimal256(..) => {
-            let product = |(digits, factor): (i128, i128)| i256::from_i128(digits).wrapping_mul(i256::from_i128(factor));
+            let product =
+                |(digits, factor): (i128, i128)| i256::from_i128(digits).wrapping_mul(i256::from_i128(factor));
             let values = numbers.map(|found| decimal(found).map(product));
             Arc::new(values.collect::<Decimal256Array>().with_data_type(to.clone()))
         }

@@ -106,7 +106,8 @@ impl PathSource {
     /// The path column, if it is the scan column.
     pub(super) fn same_as(&self) -> Option<usize> {
         let (place, _, conversion) = self.column?;
-        (conversion == Conversion::Same && self.listed.is_empty() && self.parsed_from >= self.file_rows).then_some(place)
+        (conversion == Conversion::Same && self.listed.is_empty() && self.parsed_from >= self.file_rows)
+            .then_some(place)
     }
 
     pub(super) fn in_zone(&self, zone: u64) -> InZone {
@@ -152,7 +153,8 @@ impl PathSource {
             (stored, _) => stored,
         };
         let row_bytes = ROW_BYTES + documents.as_ref().map_or(0, |documents| documents.row_bytes());
-        let prints_integers = self.path.part == Part::Text && self.column.is_some_and(|(_, of, _)| of.values == Stored::Integer);
+        let prints_integers =
+            self.path.part == Part::Text && self.column.is_some_and(|(_, of, _)| of.values == Stored::Integer);
         let stored = stored.map(Arc::new);
         let digits_of = stored.clone().filter(|_| prints_integers && entries.is_empty() && documents.is_none());
         let block = Computed { source: Arc::clone(self), rows: rows.clone(), entries, stored, documents };
@@ -212,7 +214,8 @@ impl Computed {
         let source = self.source.as_ref();
         let known = |entry: usize| source.values.is_valid(entry).then_some(entry);
         if self.rows.end <= source.parsed_from && rows.is_sorted() {
-            let place = |entry: usize| rows.binary_search(&((u64::from(source.listed[entry]) - self.rows.start) as u16));
+            let place =
+                |entry: usize| rows.binary_search(&((u64::from(source.listed[entry]) - self.rows.start) as u16));
             return self.entries.clone().filter_map(|entry| Some((place(entry).ok()?, known(entry)))).collect();
         }
         let lacking = rows.iter().enumerate().filter(|(at, _)| stored.is_none_or(|stored| stored.is_null(*at)));
@@ -227,7 +230,8 @@ impl Computed {
     }
 
     fn parsed(&self, rows: &Rows) -> Result<ArrayRef> {
-        let documents = self.documents.as_ref().ok_or_else(|| internal_datafusion_err!("a path lacks its documents"))?;
+        let documents =
+            self.documents.as_ref().ok_or_else(|| internal_datafusion_err!("a path lacks its documents"))?;
         part_of(&documents.texts(&self.source.path, rows)?, &self.source.path.part)
     }
 }

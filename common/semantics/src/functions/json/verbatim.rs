@@ -76,7 +76,9 @@ fn as_texts(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     text_column(rows, &mut |index| {
         Ok(match Row::new(arguments, index).map(|row| row.text(0)) {
             None | Some("null") => None,
-            Some(string) if matches!(string.as_bytes(), [b'"', .., b'"']) => Some(unescaped(&string[1..string.len() - 1])),
+            Some(string) if matches!(string.as_bytes(), [b'"', .., b'"']) => {
+                Some(unescaped(&string[1..string.len() - 1]))
+            }
             Some(other) => Some(Cow::Borrowed(other)),
         })
     })

@@ -132,7 +132,8 @@ fn by_branch(conjunct: Expr, conjuncts: &[Expr], schema: &DFSchema) -> Result<Ex
     let [cast] = casts.as_slice() else { return Ok(conjunct) };
     let Some((rest, value, of_rest)) = branches(cast) else { return Ok(conjunct) };
     let with = |branch: &Expr| {
-        let replace = |part: Expr| Ok(if part == *cast { Transformed::yes(branch.clone()) } else { Transformed::no(part) });
+        let replace =
+            |part: Expr| Ok(if part == *cast { Transformed::yes(branch.clone()) } else { Transformed::no(part) });
         conjunct.clone().transform_up(replace).data()
     };
     let (plain, other) = (with(unguarded(value, conjuncts))?, with(of_rest)?);
