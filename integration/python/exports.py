@@ -56,6 +56,8 @@ COLUMNS: dict[str, tuple[str, str, str]] = {
     name: (f"CAST('{text}' AS {own})", f"CAST('{text}' AS {other})", other)
     for name, (own, other, text) in SCALARS.items()
 } | {name: (value, value, other) for name, (value, other) in NESTED.items()}
+# Of the columns that are strings in the other formats.
+LOGICAL_TYPES = {"id": "UUID", "doc": "JSON"}
 ACCEPT = {"csv": "text/csv", "json": "application/json", "arrows": "application/vnd.apache.arrow.stream"}
 EXPORTS = ["copy.parquet", "copy.csv", "copy.tsv.gz", "copy.jsonl", "copy.jsonl.zst", "shell.csv", "shell.jsonl"]
 EXPORTS += [f"http.{suffix}" for suffix in ACCEPT]
@@ -131,11 +133,11 @@ def differences(rows: str, suffix: str, names: list[str]) -> list[str]:
         value = name
         if name == "bytes" and suffix not in ("parquet", "arrows"):
             value = f"unhex({name})"
-        elif name in NESTED and suffix in ("csv", "tsv"):
+        elif name == "doc" or (name in NESTED and suffix in ("csv", "tsv")):
             value = f"TRY_CAST({name} AS JSON)"
         same = f"TRY_CAST({value} AS {kind}) IS NOT DISTINCT FROM {expected}"
         first, second = duckdb.execute(f"SELECT {same}, {name}::VARCHAR, typeof({name}) FROM found").fetchall()
-        has_type = first[2] == kind or name == "span" or not rows.startswith("read_parquet")
+        has_type = first[2] == LOGICAL_TYPES.get(name, kind) or name == "span" or not rows.startswith("read_parquet")
         if not first[0] or second[1] is not None or not has_type:
             problems.append(f"{name} is {first[1]!r} and {second[1]!r} of type {first[2]}")
     return problems

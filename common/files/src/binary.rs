@@ -3,8 +3,10 @@ use std::{any::Any, collections::HashSet, fmt::Display, panic::AssertUnwindSafe,
 
 use ancho_core::{
     convert::{BadValue, convert, storable_type},
-    error::{Error, Result, panic_text},
+    error::{Condition, Error, Result, panic_text},
+    limits::types::nested_fields,
     object_stores::SourceFile,
+    parameters::TypeFlag,
     schema::with_small_lists,
     source::data_format::Format,
     storable,
@@ -20,7 +22,11 @@ use futures::{
     stream::{self, BoxStream},
 };
 
-use super::format::{Column, ReadTask, Split, Values};
+use super::{
+    format::{Column, ReadTask, Split, Values},
+    marked,
+    write::json_texts,
+};
 
 const EXTENSION_NAME: &str = "ARROW:extension:name";
 const UUID: &str = "arrow.uuid";
@@ -102,10 +108,17 @@ impl Source {
         let mut arrays = Vec::with_capacity(columns.len());
         for ((from, array), to) in columns.iter().zip(task.schema.fields()) {
             let failed = |bad: BadValue| self.bad_value(to.name(), first, &bad);
-            let array = match durations_as_strings(array, to.data_type()) {
-                Some(strings) => strings,
-                None => convert(array, &without_extension(from), to.data_type()).map_err(failed)?,
+            let array = if marked::is_json(to) && !is_json_text(from.data_type()) {
+                as_json(from, array, to).map_err(failed)?
+            } else if let Some(strings) = durations_as_strings(array, to.data_type()) {
+                strings
+            } else {
+                convert(array, &without_extension(from), to.data_type()).map_err(failed)?
             };
+            let array = marked::checked(to, array).map_err(|bad| {
+                let message = format!("{}; a column of the type TEXT{TypeFlag} takes it", bad.message);
+                failed(BadValue { message, ..bad }).with(Condition::BadCast)
+            })?;
             if !to.is_nullable()
                 && array.null_count() > 0
                 && let Some(row) = (0..array.len()).find(|row| array.is_null(*row))
@@ -137,6 +150,29 @@ fn unsupported_type(data_type: &DataType) -> Option<DataType> {
         other => with_small_lists(other),
     };
     storable::check_column(&Field::new("c", data_type.clone(), true)).is_err().then_some(data_type)
+}
+
+/// Whether values of this type are taken to be the text of JSON already.
+fn is_json_text(data_type: &DataType) -> bool {
+    let plain = storable::value_type(data_type);
+    plain.is_string() || matches!(plain, DataType::Binary | DataType::LargeBinary | DataType::BinaryView)
+}
+
+fn has_fixed_bytes(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::FixedSizeBinary(_))
+        || nested_fields(data_type).iter().any(|field| has_fixed_bytes(field.data_type()))
+}
+
+/// Other values for a `JSON` column: structs and maps are objects, and lists are arrays.
+fn as_json(from: &Field, array: &ArrayRef, to: &Field) -> Result<ArrayRef, BadValue> {
+    let from = without_extension(from);
+    let texts = match json_texts(array) {
+        Ok(texts) if !has_fixed_bytes(from.data_type()) => Ok(texts),
+        // UUIDs, and maps whose keys are no strings.
+        _ => json_texts(&convert(array, &from, &storable_type(&from))?),
+    };
+    let texts = texts.map_err(|error| BadValue { row: 0, message: format!("the values have no JSON: {error}") })?;
+    convert(&texts, &Field::new("", texts.data_type().clone(), true), to.data_type())
 }
 
 /// Durations, and lists of them, as a cast in SQL writes them. `None` for other conversions and for values that fail.

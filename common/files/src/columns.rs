@@ -1,5 +1,6 @@
 //! Which columns a caller wants of a source.
-use arrow::datatypes::{FieldRef, SchemaRef};
+use ancho_core::convert::find_name;
+use arrow::datatypes::{Field, FieldRef, SchemaRef};
 
 /// The columns that a source is read with.
 #[derive(Debug, Clone)]
@@ -26,7 +27,35 @@ pub enum Columns {
     },
 }
 
+/// The columns whose types a caller knows before the files are inspected.
+#[derive(Debug, Default)]
+pub(crate) struct Known {
+    /// Declared or given.
+    pub typed: Vec<FieldRef>,
+    pub stored: Vec<FieldRef>,
+}
+
+impl Known {
+    pub(crate) fn field(&self, name: &str) -> Option<&Field> {
+        named(&self.typed, name).or_else(|| named(&self.stored, name))
+    }
+}
+
+pub(crate) fn named<'f>(fields: &'f [FieldRef], name: &str) -> Option<&'f Field> {
+    Some(fields[find_name(fields.iter().map(|field| field.name().as_str()), name)?].as_ref())
+}
+
 impl Columns {
+    pub(crate) fn known(&self) -> Known {
+        match self {
+            Self::Inferred { declared, stored } => Known {
+                typed: declared.clone(),
+                stored: stored.as_ref().map(|schema| schema.fields().to_vec()).unwrap_or_default(),
+            },
+            Self::Given { fields, .. } => Known { typed: fields.clone(), stored: Vec::new() },
+        }
+    }
+
     /// Given columns as `COPY` loads them: values are converted, and the rows of NULLs that `COPY TO` writes are kept.
     #[must_use]
     pub fn copied(fields: Vec<FieldRef>, strict: bool) -> Self {

@@ -5,7 +5,7 @@ use ancho_core::{
     source::{ReadOptions, data_format::Format},
 };
 
-use crate::{Inspect, Inspection, csv, jsonl, parquet, vortex};
+use crate::{Inspect, Inspection, columns::Known, csv, jsonl, parquet, vortex};
 
 /// The columns and splits of a file.
 ///
@@ -25,5 +25,5 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
 /// # Errors
 /// A record is not a valid JSON object, or exceeds a limit; the message names the file and the line.
 pub async fn inspect_jsonl(file: &SourceFile, options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
-    Ok(jsonl::inspect_with_notes(file, options, wanted).await?.0)
+    Ok(jsonl::inspect_with_notes(file, options, wanted, &Known::default()).await?.0)
 }

@@ -11,6 +11,7 @@ mod hive;
 pub mod jsonl;
 #[doc(hidden)]
 pub mod listing;
+mod marked;
 mod merge;
 mod note;
 pub mod parquet;
@@ -67,5 +68,5 @@ pub fn is_text(options: &ReadOptions) -> bool {
 
 #[doc(hidden)]
 pub fn lacks_header(options: &ReadOptions) -> bool {
-    options.format() == Format::Csv && !options.csv.has_header
+    is_text(options) && !options.csv.has_header
 }

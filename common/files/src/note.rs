@@ -16,6 +16,8 @@ pub(crate) struct Note {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Subject {
     File,
+    /// As `File`, on an option that gives other columns. An error about the columns has it too.
+    Remedy,
     /// It holds unless the column is read as a string.
     Typed(usize),
     /// As `Typed`, with whether the day is before the month.
@@ -57,7 +59,7 @@ impl Notes {
         let merged = |column: usize| mapping.iter().position(|index| *index == Some(column));
         for Note { subject, text } in notes {
             let subject = match subject {
-                Subject::File => Some(Subject::File),
+                Subject::File | Subject::Remedy => Some(Subject::File),
                 Subject::Typed(column) => merged(column).map(Subject::Typed),
                 Subject::Dates(column, day_first) => merged(column).map(|column| {
                     self.dates.entry((column, day_first)).or_insert_with(|| file.to_owned());
@@ -135,7 +137,7 @@ impl Notes {
         let field = |column: usize| order.iter().position(|index| *index == column).map(|at| schema.field(at));
         let sentences = self.notes.into_iter().filter_map(|(Note { subject, text }, file, more)| {
             let column = match subject {
-                Subject::File => None,
+                Subject::File | Subject::Remedy => None,
                 Subject::Typed(column)
                 | Subject::Dates(column, _)
                 | Subject::DecimalCommas(column)

@@ -14,7 +14,10 @@ use crate::{
     jsonl::{self, sieve::Others},
     lacks_header,
     merge::{Merger, match_columns},
-    text::sift::{OnBadRow, Sifted},
+    text::{
+        fill_names,
+        sift::{OnBadRow, Sifted},
+    },
 };
 
 /// What a good row is.
@@ -37,15 +40,24 @@ impl Sieve {
             Columns::Given { exact: Some(exact), .. } => exact,
             _ => &[],
         };
+        let by_position = lacks_header(options) && matches!(self.columns, Columns::Given { .. });
         if options.format() != Format::Csv {
+            let names = fill_names(vec![String::new(); fields.len()]);
+            let renamed = |field: &FieldRef| match fields.iter().position(|other| other.name() == field.name()) {
+                Some(at) if by_position => Arc::new(field.as_ref().clone().with_name(&names[at])),
+                _ => Arc::clone(field),
+            };
+            let (exact, fields) =
+                (Vec::from_iter(exact.iter().map(renamed)), Vec::from_iter(fields.iter().map(renamed)));
             let others = match self.columns {
                 Columns::Inferred { .. } => Others::Inferred,
                 Columns::Given { .. } if self.adds_columns => Others::Added,
                 Columns::Given { .. } => Others::Skipped,
             };
-            return Box::pin(jsonl::sieve::run(file, options, &wanted, &fields, exact, others, on_bad_row)).await;
+            let known = self.columns.known();
+            let sifting = jsonl::sieve::run(file, options, (&wanted, &known), &fields, &exact, others, on_bad_row);
+            return Box::pin(sifting).await;
         }
-        let by_position = lacks_header(options) && matches!(self.columns, Columns::Given { .. });
         let place = |names: &[String]| -> Vec<(usize, FieldRef)> {
             if by_position {
                 return fields.iter().cloned().enumerate().take(names.len()).collect();

@@ -14,10 +14,11 @@ use object_store::{ObjectMeta, ObjectStore};
 
 use crate::{
     Columns, Inspect, Inspection,
+    columns::Known,
     hive::{self, Directory},
     is_text, lacks_header,
-    merge::{Merger, Placement, check_digits},
-    note::{Note, Notes},
+    merge::{Detail, Merger, Placement, check_digits},
+    note::{Note, Notes, Subject},
     scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
 };
 
@@ -48,6 +49,7 @@ struct Listed {
     directories: Vec<Directory>,
     wanted: Inspect,
     notes: Vec<Note>,
+    details: Vec<Detail>,
 }
 
 /// Fails if a file cannot be read or does not fit `columns`. `key` names the columns of the primary key.
@@ -63,7 +65,7 @@ pub async fn survey(
 
     let inferred = matches!(columns, Columns::Inferred { .. });
     let must_share = inferred && options.format() == Format::Csv;
-    let is_copy = columns.is_copy();
+    let (is_copy, known) = (columns.is_copy(), Arc::new(columns.known()));
     let mut merger = Merger::new(columns, lacks_header(&options));
     let mut listed = Vec::new();
     for meta in found {
@@ -78,15 +80,15 @@ pub async fn survey(
         // Without a header, a file that is named alone is first expected to have all columns.
         let wanted = merger.inspect(if named_alone { &[] } else { directories.as_slice() });
         let file = SourceFile::new(Arc::clone(store), meta, origin.name_of(&path));
-        listed.push(Listed { file, wanted, directories, notes: Vec::new() });
+        listed.push(Listed { file, wanted, directories, notes: Vec::new(), details: Vec::new() });
     }
 
     let at_once = if is_text(&options) { TEXTS_AT_ONCE } else { FOOTERS_AT_ONCE };
-    let mut inspected = inspect_all(listed, Arc::clone(&options), at_once);
+    let mut inspected = inspect_all(listed, Arc::clone(&options), known, at_once);
     let mut mappings: HashMap<ColumnMapping, usize> = HashMap::new();
     let (mut files, mut any_column, mut notes) = (Vec::new(), false, Notes::default());
     let mut changed = None;
-    while let Some((Listed { file, directories, notes: more, .. }, inspection)) = inspected.try_next().await? {
+    while let Some((Listed { file, directories, notes: more, details, .. }, inspection)) = inspected.try_next().await? {
         let columns = &inspection.columns;
         if columns.is_empty() && inspection.splits.is_empty() {
             continue;
@@ -99,7 +101,8 @@ pub async fn survey(
             )));
         }
         any_column |= !columns.is_empty();
-        let Placement { mapping, constants } = merger.add(file.name(), columns, &directories)?;
+        let Placement { mapping, constants } =
+            merger.add(file.name(), columns, details, &directories).map_err(|error| with_remedies(error, &more))?;
         notes.add(file.name(), more, &mapping);
         for (index, field) in merger.exact_in(&mapping) {
             match check_digits(&file, &options, &inspection, index, &field).await {
@@ -118,6 +121,7 @@ pub async fn survey(
         return Err(Error::invalid(format!("{from} holds empty files only, which do not tell the columns")));
     }
 
+    let remarks = merger.settle(key, options.infers_only_strings());
     let mixed = notes.mixed_spellings();
     let marked = notes.marked_keys(key.iter().filter_map(|name| merger.find(name)));
     for column in mixed.iter().map(|(column, _)| *column).chain(marked) {
@@ -133,12 +137,19 @@ pub async fn survey(
     let mappings = mappings.into_iter().map(|(mapping, _)| mapping).collect();
     let unsupported = merger.unsupported(&schema, &order);
     check_spellings(&schema, &order, &mixed)?;
-    let notes = notes.sentences(&schema, &order, &given, files.len());
+    let notes = [notes.sentences(&schema, &order, &given, files.len()), remarks].concat();
     let exact = match changed.map_or_else(|| merger.check_exact(), Err) {
         Err(error) if is_copy => Err(Error::unsupported(error.message)),
         exact => exact,
     };
     Ok(Survey { schema, order, mappings, files, unsupported, exact, notes })
+}
+
+fn with_remedies(mut error: Error, notes: &[Note]) -> Error {
+    for note in notes.iter().filter(|note| note.subject == Subject::Remedy) {
+        error.message = format!("{}. Note that {}", error.message, note.text);
+    }
+    error
 }
 
 /// Fails if a column must be read as dates or numbers although the files disagree on their spelling.
@@ -158,23 +169,38 @@ fn check_spellings(schema: &Schema, order: &[usize], mixed: &[(usize, String)]) 
 fn inspect_all(
     listed: Vec<Listed>,
     options: Arc<ReadOptions>,
+    known: Arc<Known>,
     at_once: usize,
 ) -> stream::BoxStream<'static, Result<(Listed, Inspection)>> {
-    stream::iter(listed).map(move |listed| inspect(listed, Arc::clone(&options))).buffered(at_once).boxed()
+    stream::iter(listed)
+        .map(move |listed| inspect(listed, Arc::clone(&options), Arc::clone(&known)))
+        .buffered(at_once)
+        .boxed()
 }
 
-async fn inspect(listed: Listed, options: Arc<ReadOptions>) -> Result<(Listed, Inspection)> {
+async fn inspect(listed: Listed, options: Arc<ReadOptions>, known: Arc<Known>) -> Result<(Listed, Inspection)> {
     let (file, wanted) = (listed.file.clone(), listed.wanted.clone());
     let work = async move {
-        match options.format() {
-            Format::Csv => crate::csv::inspect_with_notes(&file, &options, &wanted).await,
-            Format::Jsonl => crate::jsonl::inspect_with_notes(&file, &options, &wanted).await,
-            Format::Parquet => Ok((crate::parquet::inspect(&file, &options, &wanted).await?, Vec::new())),
-            Format::Vortex => Ok((crate::vortex::inspect(&file, &options, &wanted).await?, Vec::new())),
-        }
+        Ok::<_, Error>(match options.format() {
+            Format::Csv => {
+                let (inspection, notes) = crate::csv::inspect_with_notes(&file, &options, &wanted).await?;
+                (inspection, notes, Vec::new())
+            }
+            Format::Jsonl => {
+                let (inspection, found) = crate::jsonl::inspect_with_notes(&file, &options, &wanted, &known).await?;
+                (inspection, found.notes, found.shapes.into_iter().map(Box::new).map(Detail::Shape).collect())
+            }
+            Format::Parquet => {
+                let (inspection, notes, types) = crate::parquet::inspect_with_notes(&file, &wanted, &known).await?;
+                (inspection, notes, types.into_iter().map(|own| own.map_or(Detail::None, Detail::Marked)).collect())
+            }
+            Format::Vortex => (crate::vortex::inspect(&file, &options, &wanted).await?, Vec::new(), Vec::new()),
+        })
     };
     match SpawnedTask::spawn(work).await {
-        Ok(inspected) => inspected.map(|(inspection, notes)| (Listed { notes, ..listed }, inspection)),
+        Ok(inspected) => {
+            inspected.map(|(inspection, notes, details)| (Listed { notes, details, ..listed }, inspection))
+        }
         // A corrupt file may make a library panic.
         Err(stopped) => Err(match stopped.try_into_panic() {
             Ok(panic) => Error::invalid(format!("file {} cannot be read: {}", listed.file.name(), panic_text(&*panic))),

@@ -1,12 +1,12 @@
 //! The column types that a dataset declares, resolved as `CREATE TABLE` resolves them, and those that it stores.
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     error::Result,
     source::{Location, remote::mapping},
     spec::{DatasetSpec, SourceSpec},
     storable::INTERVAL,
-    text_types::TextType,
+    text_types::{MarkedType, TextType},
 };
 use ancho_control::state::ClusterState;
 use ancho_planner::{catalog::definition::dataset_schema, options::PlanOptions};
@@ -68,18 +68,10 @@ pub(super) async fn settle(engine: &StatementContext, spec: &mut DatasetSpec) ->
 /// One cannot be stored.
 pub(super) fn stored(spec: &DatasetSpec, source: &Schema) -> Result<SchemaRef> {
     let params = &spec.acceleration.params;
-    let Some(remote) = spec.source.remote_table() else { return dataset_schema(source, params) };
+    let Some(remote) = spec.source.remote_table() else { return with_marks(source, params) };
     let source = declared::schema(remote, source);
     if spec.is_topic() {
-        let marked = |field: &FieldRef| -> Field {
-            let (own, stored) = (source.field_with_name(field.name()).ok(), field.as_ref().clone());
-            match own.and_then(TextType::of) {
-                Some(text_type) => text_type.mark(stored),
-                None => stored,
-            }
-        };
-        let fields: Vec<Field> = dataset_schema(&source, params)?.fields().iter().map(marked).collect();
-        return Ok(Arc::new(Schema::new(fields)));
+        return with_marks(&source, params);
     }
     if !mapping::has_native_types(remote) && remote.kind() != ancho_common::source::remote::kind::RemoteKind::FlightSql
     {
@@ -92,6 +84,18 @@ pub(super) fn stored(spec: &DatasetSpec, source: &Schema) -> Result<SchemaRef> {
             false => fields.extend(dataset_schema(&Schema::new(vec![Arc::clone(field)]), params)?.fields().to_vec()),
         }
     }
+    Ok(Arc::new(Schema::new(fields)))
+}
+
+/// As [`dataset_schema`], but the `JSON` and `UUID` columns of files and messages keep their types.
+fn with_marks(source: &Schema, params: &BTreeMap<String, String>) -> Result<SchemaRef> {
+    let marked = |field: &FieldRef| -> Field {
+        match source.field_with_name(field.name()).ok().and_then(MarkedType::of) {
+            Some(own @ (MarkedType::Text(_) | MarkedType::JsonList)) => own.mark(Field::clone(field)),
+            _ => Field::clone(field),
+        }
+    };
+    let fields: Vec<Field> = dataset_schema(source, params)?.fields().iter().map(marked).collect();
     Ok(Arc::new(Schema::new(fields)))
 }
 

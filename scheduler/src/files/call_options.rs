@@ -2,6 +2,7 @@
 use ancho_common::{
     error::{Error, Result},
     spec::source::{FileFormat, SourceSpec, data_format::Format},
+    text_types::MarkedType,
 };
 use ancho_sql::ast::file_calls::{FileCall, TYPE_OF};
 use arrow::datatypes::FieldRef;
@@ -43,7 +44,9 @@ impl CallOptions {
     /// The source with all that decides its columns, so that no call takes the inspection of a different one.
     pub(super) fn applied(&self, mut source: SourceSpec, declared: &[FieldRef]) -> SourceSpec {
         if let Some(mut options) = source.read_options().filter(|_| self.all_varchar || !declared.is_empty()) {
-            let types = declared.iter().map(|field| (field.name().clone(), field.data_type().to_string()));
+            let types = declared
+                .iter()
+                .map(|field| (field.name().clone(), format!("{} {:?}", field.data_type(), MarkedType::of(field))));
             options.column_types.extend(types);
             source.format =
                 FileFormat::Files(Box::new(if self.all_varchar { options.with_only_strings() } else { options }));

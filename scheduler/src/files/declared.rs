@@ -4,12 +4,14 @@ use std::sync::Arc;
 use ancho_common::{
     dialect::with_dialect,
     error::{Error, Result},
+    functions::json,
     release::ClusterVersion,
     storable,
+    text_types::{MarkedType, TextType},
 };
 use ancho_planner::catalog::definition::stored_type;
 use ancho_sql::{ast::versions, passes::check_decimals};
-use arrow::datatypes::{Field, FieldRef, SchemaRef};
+use arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
 use datafusion::{
     execution::SessionState,
     logical_expr::{
@@ -30,17 +32,31 @@ use futures::FutureExt;
 /// Most opening brackets in a type. Parsing recurses over them without a limit of its own.
 const MAX_BRACKETS: usize = 64;
 
-/// The columns with these names and SQL types.
+/// The columns of files with these names and SQL types.
 ///
 /// # Errors
 /// `Invalid`, naming the column whose type is unknown or cannot be stored.
 pub(crate) async fn declared_fields(session: &SessionState, types: &[(String, String)]) -> Result<Vec<FieldRef>> {
     let mut fields = Vec::new();
     for (name, sql) in types {
-        fields
-            .push(Arc::new(declared_field(session, name, sql).await.map_err(|error| invalid_type(name, sql, &error))?));
+        let field = match parse(sql).ok().and_then(|written| marked_field(name, &written)) {
+            Some(field) => field,
+            None => declared_field(session, name, sql).await.map_err(|error| invalid_type(name, sql, &error))?,
+        };
+        fields.push(Arc::new(field));
     }
     Ok(fields)
+}
+
+/// The column, if its type is `JSON`, `JSON[]` or `UUID`. As in the dialect `ancho`, `JSONB` is another name for `JSON`.
+fn marked_field(name: &str, written: &SqlType) -> Option<Field> {
+    let (own, data_type) = match TextType::from_sql(written) {
+        Some(text_type) => (MarkedType::Text(text_type), DataType::Utf8View),
+        None => {
+            json::element_type(written).map(|_| (MarkedType::JsonList, DataType::new_list(DataType::Utf8View, true)))?
+        }
+    };
+    Some(own.mark(Field::new(name, data_type, true)))
 }
 
 pub(crate) fn invalid_type(name: &str, sql: &str, error: &Error) -> Error {
@@ -74,11 +90,14 @@ pub(crate) async fn planned_column(session: &SessionState, column: ColumnDef) ->
 /// The cluster version that can store this spelling of a type, if the earlier ones cannot.
 pub(crate) fn version_of_type(sql: &str) -> Option<ClusterVersion> {
     let (data_type, expr) = (parse(sql).ok()?, Box::new(Expr::value(Value::Null)));
+    if TextType::from_sql(&data_type).is_some() {
+        return Some(ClusterVersion::V4);
+    }
     let cast = Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None };
     versions::required(&cast).map(|(version, _)| version).filter(|version| *version >= ClusterVersion::V4)
 }
 
-fn parse(sql: &str) -> Result<SqlType> {
+pub(crate) fn parse(sql: &str) -> Result<SqlType> {
     if sql.matches(['(', '<', '[']).count() > MAX_BRACKETS {
         return Err(Error::invalid(format!("a type can have at most {MAX_BRACKETS} pairs of brackets")));
     }
@@ -93,7 +112,6 @@ fn parse(sql: &str) -> Result<SqlType> {
 
 #[cfg(test)]
 mod tests {
-    use arrow::datatypes::DataType;
     use datafusion::prelude::SessionContext;
 
     use super::*;

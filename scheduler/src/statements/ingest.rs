@@ -9,19 +9,23 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, NewTable, Table, TableName};
 use ancho_frontend::{
     caller::Caller,
-    ingest_options::TableLayout,
+    ingest_options::{SQL_TYPE, TableLayout},
     service::{Ingest, WhereMissing, WhereThere},
 };
-use ancho_planner::catalog::{
-    definition::{new_table, source_schema},
-    federation::writable,
+use ancho_planner::{
+    catalog::{
+        definition::{new_table, source_schema},
+        federation::writable,
+    },
+    options::PlanOptions,
 };
-use arrow::datatypes::Schema;
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::execution::SendableRecordBatchStream;
 
-use super::constraints::defaults;
+use super::{constraints::defaults, text_columns};
 use crate::{
     context::StatementContext,
+    files::parse_type,
     permit::Written,
     write::{WriteKind, claims::Purpose, drafts::Translation, draws::Draws, load::Begun},
 };
@@ -121,11 +125,35 @@ impl StatementContext {
         Ok(write.map_or(0, |write| transaction.staged_more(write)))
     }
 
+    /// The columns of a table for rows with this schema. Strings and lists of them may state which SQL type they are.
+    async fn ingested_columns(&self, given: &Schema) -> Result<SchemaRef> {
+        let stored = source_schema(given);
+        if given.fields().iter().all(|field| !field.metadata().contains_key(SQL_TYPE)) {
+            return Ok(stored);
+        }
+        let attempt = self.attempt(&self.state().await?, PlanOptions::default())?;
+        let typed = given.fields().iter().zip(stored.fields()).map(|(given, stored)| {
+            let Some(sql) = given.metadata().get(SQL_TYPE) else { return Ok(Field::clone(stored)) };
+            let data_type = match stored.data_type() {
+                own if own.is_string() => DataType::Utf8View,
+                DataType::List(item) if item.data_type().is_string() => DataType::new_list(DataType::Utf8View, true),
+                _ => return Err(Error::invalid(format!("column {}: only strings can have {SQL_TYPE}", given.name()))),
+            };
+            let field = Field::clone(stored).with_data_type(data_type);
+            parse_type(sql)
+                .and_then(|written| text_columns::declared(attempt.session(), field, &written))
+                .map_err(|error| error.context(&format!("column {}", given.name())))
+        });
+        Ok(Arc::new(Schema::new(typed.collect::<Result<Vec<_>>>()?)))
+    }
+
     /// A table made for the rows, in place of the former one if there is one.
     async fn load_rows(&self, name: TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
         Box::pin(self.provide_schema(&name)).await?;
         let schema = ingest.rows.schema();
-        let table = ingested_table(name.clone(), &schema, TableLayout::read(schema.metadata())?)?;
+        let (columns, layout) =
+            (Box::pin(self.ingested_columns(&schema)).await?, TableLayout::read(schema.metadata())?);
+        let table = new_table(name.clone(), columns, layout.partition_by, layout.primary_key, BTreeMap::new())?;
         let or_replace = ingest.there == WhereThere::Replace;
         let table = NewTable { or_replace, ..table };
         let Begun::Load(load) = self.begin_table(table).await? else {

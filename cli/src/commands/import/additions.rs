@@ -96,7 +96,8 @@ impl Additions {
             }
         }
         for new in found.iter().filter(|field| stored.index_of(field.name()).is_err()) {
-            let clause = format!("ADD COLUMN {} {}", quoted_identifier(new.name()), sql(new.data_type()));
+            let written = table::written_type(new).unwrap_or_else(|| sql(new.data_type()));
+            let clause = format!("ADD COLUMN {} {written}", quoted_identifier(new.name()));
             steps.push(Step { path: new.name().clone(), clause });
             fields.push(nullable(new));
         }

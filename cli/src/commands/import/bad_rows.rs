@@ -10,7 +10,10 @@ use ancho_connectors::file::{BadRow, Sieve, text_files};
 use anyhow::{Context, bail, ensure};
 use serde_json::json;
 
-use super::{paths::Sources, scratch::Scratch};
+use super::{
+    paths::{Sources, is_geojson},
+    scratch::Scratch,
+};
 use crate::output::counted;
 
 /// The file of bad rows, created with the first. It is removed when this is dropped, unless it is to be kept.
@@ -59,7 +62,8 @@ pub(super) async fn set_aside(
         let found = sieve.run(file, &options, &mut record).await?;
         (good, bad) = (good + found.good_rows, bad + found.bad_rows);
         // All are copied, since a copy is plain UTF-8 and the files share their options.
-        let own = Path::new(file.name().trim_start_matches('/')).with_file_name("rows.txt");
+        let own = Path::new(file.name().trim_start_matches('/'));
+        let own = own.with_file_name(if is_geojson(own) { "rows.geojson" } else { "rows.txt" });
         let path = scratch.path(&own, &name)?;
         locations.push((path, found));
     }

@@ -300,7 +300,7 @@ async fn load(
         Some(_) => table::rows(connection, &target.name).await,
         None => Some(0),
     };
-    let rows = send::ingest(connection, command, schema.clone(), batches)
+    let rows = send::ingest(connection, command, table::announced(&schema), batches)
         .await
         .map_err(|error| additions.kept_after(error))?;
     if let Some(before) = before

@@ -14,7 +14,7 @@ use super::workbook::SheetOptions;
 #[command(next_help_heading = "File options")]
 pub(super) struct FileOptions {
     /// Format of the files; by default their extension decides (`file_format` in messages)
-    #[arg(long, alias = "file-format", value_parser = ["parquet", "csv", "tsv", "jsonl", "json", "ndjson", "vortex"])]
+    #[arg(long, alias = "file-format", value_parser = ["parquet", "csv", "tsv", "jsonl", "json", "ndjson", "geojson", "vortex"])]
     format: Option<String>,
     /// Read only the files of directories and patterns that have this extension (`file_extension`)
     #[arg(long, alias = "file-extension", value_name = "EXT")]
@@ -64,6 +64,12 @@ pub(super) struct FileOptions {
     /// Decimal separator of CSV numbers: a point or a comma (`csv_decimal_separator`)
     #[arg(long, alias = "csv-decimal-separator", value_name = "CHAR")]
     decimal_separator: Option<String>,
+    /// Where a JSON document has its rows, such as data or result.items (`json_path`)
+    #[arg(long, value_name = "PATH")]
+    json_path: Option<String>,
+    /// Load each row of JSON whole, into a JSON column of this name (`json_column`)
+    #[arg(long, value_name = "NAME")]
+    json_column: Option<String>,
     /// Make no columns of `name=value` directories (`hive_partitioning_enabled`)
     #[arg(long)]
     no_hive_partitioning: bool,
@@ -73,7 +79,7 @@ pub(super) struct FileOptions {
 
 impl FileOptions {
     /// The dataset parameter, the flag and its value.
-    fn settings(&self) -> [(&'static str, &'static str, Option<String>); 18] {
+    fn settings(&self) -> [(&'static str, &'static str, Option<String>); 20] {
         let off = |flag: bool| flag.then(|| "false".to_owned());
         [
             ("file_format", "--format", self.format.clone()),
@@ -94,6 +100,8 @@ impl FileOptions {
             ("csv_date_format", "--date-format", self.date_format.clone()),
             ("csv_timestamp_format", "--timestamp-format", self.timestamp_format.clone()),
             ("csv_decimal_separator", "--decimal-separator", self.decimal_separator.clone()),
+            ("json_path", "--json-path", self.json_path.clone()),
+            ("json_column", "--json-column", self.json_column.clone()),
             ("hive_partitioning_enabled", "--no-hive-partitioning", off(self.no_hive_partitioning)),
         ]
     }

@@ -24,6 +24,11 @@ pub(super) fn is_pattern(path: &Path) -> bool {
     path.to_string_lossy().contains(['*', '?', '[']) && !path.exists()
 }
 
+/// The reader of JSON heeds such a name too.
+pub(super) fn is_geojson(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.to_string_lossy().to_lowercase().contains(".geojson"))
+}
+
 /// An absolute path without `..`. Other symbolic links stay, since their names may tell the format.
 pub(super) fn absolute(written: &Path) -> anyhow::Result<PathBuf> {
     if written == Path::new("-") {
@@ -86,7 +91,7 @@ fn renamed_by_content(path: &Path) -> anyhow::Result<Option<PathBuf>> {
 /// A file in the directory or its Hive directories whose extension tells the format of all.
 fn example_file(directory: &Path) -> anyhow::Result<Option<PathBuf>> {
     let mut example: Option<(PathBuf, FileFormat)> = None;
-    let mut waiting = vec![directory.to_owned()];
+    let (mut waiting, mut geojson) = (vec![directory.to_owned()], None);
     while let Some(directory) = waiting.pop() {
         let listing = || format!("list {}", directory.display());
         for entry in fs::read_dir(&directory).with_context(listing)? {
@@ -105,10 +110,12 @@ fn example_file(directory: &Path) -> anyhow::Result<Option<PathBuf>> {
                     first.display(),
                     path.display()
                 );
+            } else if !name.starts_with(['.', '_']) && is_geojson(&path) {
+                geojson = Some(path);
             }
         }
     }
-    Ok(example.map(|(path, _)| path))
+    Ok(example.map(|(path, _)| path).or(geojson))
 }
 
 #[cfg(test)]

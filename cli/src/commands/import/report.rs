@@ -6,20 +6,18 @@ use arrow::{array::RecordBatch, datatypes::Schema, util::display::FormatOptions}
 use comfy_table::Table;
 use futures::{TryStreamExt, stream::BoxStream};
 
+use super::table::type_of;
 use crate::{
     output::{self, escaped},
-    shell::{catalog::sql_type, complete::quoted},
+    shell::complete::quoted,
 };
 
 const FIRST_ROWS: usize = 10;
 const CELL_CHARACTERS: usize = 40;
 
 pub(super) fn decisions(mut out: impl Write, schema: &Schema, notes: &[String]) -> io::Result<()> {
-    let columns: Vec<String> = schema
-        .fields()
-        .iter()
-        .map(|field| format!("{} {}", quoted(field.name()), sql_type(field.data_type())))
-        .collect();
+    let columns: Vec<String> =
+        schema.fields().iter().map(|field| format!("{} {}", quoted(field.name()), type_of(field))).collect();
     writeln!(out, "columns: {}", escaped(&columns.join(", ")))?;
     notes.iter().try_for_each(|note| writeln!(out, "note: {}", escaped(note)))
 }

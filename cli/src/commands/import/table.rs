@@ -5,19 +5,24 @@ use ancho_common::{
     calendar::precision::Precision,
     convert::find_name,
     error::{Error, ErrorKind, Result},
+    functions::json,
     source::data_format::Format,
     spec::settings,
     sql_text::{Scanner, quoted_identifier, significant},
+    text_types::{MarkedType, TextType},
 };
-use ancho_scheduler::frontend::{edge::edge_type, ingest_options::TableLayout};
+use ancho_scheduler::frontend::{
+    edge::edge_type,
+    ingest_options::{SQL_TYPE, TableLayout},
+};
 use arrow::{
     array::{AsArray, RecordBatch},
-    datatypes::{DataType, Field, FieldRef, Int64Type, Schema},
+    datatypes::{DataType, Field, FieldRef, Int64Type, Schema, SchemaRef},
 };
 use arrow_flight::sql::CommandGetPrimaryKeys;
 use datafusion::{
     common::TableReference,
-    sql::sqlparser::{dialect::GenericDialect, parser::Parser, tokenizer::Token},
+    sql::sqlparser::{ast::DataType as SqlType, dialect::GenericDialect, parser::Parser, tokenizer::Token},
 };
 use futures::stream::BoxStream;
 
@@ -111,15 +116,15 @@ async fn result_columns(connection: &mut Connection, sql: String) -> Result<Sche
     prepared.dataset_schema().cloned().map_err(error)
 }
 
+fn parsed(sql: &str) -> Option<SqlType> {
+    let mut parser = Parser::new(&GenericDialect).try_with_sql(sql).ok()?;
+    parser.parse_data_type().ok().filter(|_| parser.expect_token(&Token::EOF).is_ok())
+}
+
 /// Reads `COLUMN=TYPE`.
 pub(super) fn column_type(text: &str) -> Result<(String, String), String> {
     let (column, sql) = text.rsplit_once('=').filter(|(column, _)| !column.is_empty()).ok_or("write COLUMN=TYPE")?;
-    let parsed = Parser::new(&GenericDialect).try_with_sql(sql).and_then(|mut parser| {
-        let data_type = parser.parse_data_type()?;
-        parser.expect_token(&Token::EOF)?;
-        Ok(data_type)
-    });
-    let data_type = parsed.map_err(|_| format!("`{sql}` is not a SQL type"))?;
+    let data_type = parsed(sql).ok_or_else(|| format!("`{sql}` is not a SQL type"))?;
     // The rows that are sent carry only their Arrow types, so the new table would not round.
     if let Some(precision) = Precision::from_sql(&data_type) {
         return Err(format!("{precision} is not supported here; create the table first, and import into it"));
@@ -142,9 +147,48 @@ pub(super) async fn declared(connection: &mut Connection, types: &[(String, Stri
             Some(other) => other.clone(),
             None => return Err(Error::internal(format!("the cluster gives no type for {sql}"))),
         };
-        fields.push(Arc::new(Field::new(column, data_type, true)));
+        fields.push(Arc::new(with_written_type(Field::new(column, data_type, true), sql)));
     }
     Ok(fields)
+}
+
+/// Strings stand for many types. The readers need to know `JSON` and `UUID`, and the cluster all of them.
+fn with_written_type(mut field: Field, sql: &str) -> Field {
+    let plain = if let DataType::List(item) = field.data_type() { item.data_type() } else { field.data_type() };
+    let Some(written) = parsed(sql).filter(|_| plain.is_string()) else { return field };
+    field.metadata_mut().insert(SQL_TYPE.to_owned(), sql.to_owned());
+    match (TextType::from_sql(&written), json::element_type(&written)) {
+        (Some(text_type), _) => text_type.mark(field),
+        (_, Some(_)) => MarkedType::JsonList.mark(field),
+        _ => field,
+    }
+}
+
+/// `JSON`, `JSON[]` or `UUID`, if the column has one of these types.
+fn marked_type(field: &Field) -> Option<MarkedType> {
+    let is_list = matches!(MarkedType::of(field), Some(MarkedType::JsonList | MarkedType::JsonbList));
+    TextType::of(field).map(MarkedType::Text).or(is_list.then_some(MarkedType::JsonList))
+}
+
+/// The SQL of a column's type, where its Arrow type does not tell it.
+pub(super) fn written_type(field: &Field) -> Option<String> {
+    field.metadata().get(SQL_TYPE).cloned().or_else(|| Some(marked_type(field)?.to_string()))
+}
+
+/// A column's type for a message.
+pub(super) fn type_of(field: &Field) -> String {
+    let is_special = |sql: &String| marked_type(field).is_some() || matches!(parsed(sql), Some(SqlType::Custom(..)));
+    written_type(field).filter(is_special).unwrap_or_else(|| sql_type(field.data_type()))
+}
+
+/// The columns of the rows for a new table, which tell the cluster their SQL types.
+pub(super) fn announced(schema: &Schema) -> SchemaRef {
+    let fields = schema.fields().iter().map(|field| {
+        let mut stated = Field::clone(field);
+        stated.metadata_mut().extend(written_type(field).map(|sql| (SQL_TYPE.to_owned(), sql)));
+        stated
+    });
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
 /// The column with this name, which may be in double quotes or differ in case.
@@ -166,11 +210,13 @@ pub(super) fn targets(table: &str, schema: &Schema, named: &[String], declared: 
             (stored.data_type(), field.data_type()),
             (DataType::Timestamp(a, Some(_)), DataType::Timestamp(b, Some(_))) if a == b
         );
-        if !both_zoned && edge_type(stored.data_type()) != edge_type(field.data_type()) {
+        // `VARCHAR` has always been accepted for a column of any of the string types.
+        let is_marked_alike = marked_type(field).is_none_or(|own| marked_type(&stored) == Some(own));
+        if !is_marked_alike || (!both_zoned && edge_type(stored.data_type()) != edge_type(field.data_type())) {
             return Err(Error::invalid(format!(
                 "column `{}` of table {table} has the type {}; remove --type, or use --replace",
                 stored.name(),
-                sql_type(stored.data_type())
+                type_of(&stored)
             )));
         }
     }

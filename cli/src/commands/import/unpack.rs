@@ -149,7 +149,7 @@ pub(super) fn name_by_content(head: &[u8]) -> &'static str {
         [b'V', b'T', b'X', b'F', ..] => "input.vortex",
         [b'P', b'K', 3, 4, ..] => "input.zip",
         [b'{', ..] => "input.json",
-        [b'[', rest @ ..] if rest.trim_ascii_start().starts_with(b"{") => "input.json",
+        [b'[', rest @ ..] if matches!(rest.trim_ascii_start(), [b'{' | b'[', ..]) => "input.json",
         // Compressed text needs --format.
         [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] => "input",
         _ => "input.csv",

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     format::ReadTask,
+    marked,
     text::{Fault, NULL_REFUSED, refused_null},
 };
 
@@ -216,12 +217,13 @@ impl RowFormat {
                     condition: Some(Condition::NotNull),
                 });
             }
-            array.map_err(|bad| {
+            let condition = array.is_ok().then_some(Condition::BadCast);
+            array.and_then(|array| marked::checked(field, array)).map_err(|bad| {
                 let at = match fields.spans.get(bad.row * self.columns + column) {
                     Some(span) if span.kind != Kind::Unescaped => span.range().start,
                     _ => starts.get(bad.row).copied().unwrap_or(0),
                 };
-                Fault { at, column: Some(field.name().clone()), message: bad.message, condition: None }
+                Fault { at, column: Some(field.name().clone()), message: bad.message, condition }
             })
         });
         arrays.collect()

@@ -1,15 +1,19 @@
 //! Builds arrays of given types from JSON values.
 use std::{borrow::Cow, collections::HashMap, sync::Arc};
 
-use ancho_core::convert::{self, TextRules};
+use ancho_core::{
+    convert::{self, TextRules},
+    text_types::{MAX_JSON_DEPTH, TextType},
+};
 use arrow::{
     array::{ArrayRef, ListArray, StructArray},
     buffer::{NullBuffer, OffsetBuffer},
-    datatypes::{DataType, FieldRef, Fields},
+    datatypes::{DataType, Field, FieldRef, Fields},
     error::ArrowError,
 };
 
 use super::value::{self, Invalid, Kind};
+use crate::marked;
 
 /// Most values of one nested column of a batch. Absent keys take memory, too, but no room in the file.
 const MAX_VALUES: usize = 1 << 27;
@@ -34,23 +38,64 @@ pub(super) fn leaves(data_type: &DataType) -> usize {
     }
 }
 
+/// The values of a top-level column. One of the type `JSON` has them as they are written, strings with their quotes.
+pub(super) fn column<'a>(
+    present: &[(usize, &'a str)],
+    rows: usize,
+    field: &Field,
+    rules: Rules<'_>,
+) -> Result<ArrayRef, Invalid<'a>> {
+    match field.data_type() {
+        to if marked::is_json(field) => json(&dense(present, rows), to),
+        to @ DataType::List(item) if marked::has_json_items(field) => {
+            lists(&dense(present, rows), item, to, |items| json(&dense(items, items.len()), item.data_type()))
+        }
+        to => marked::checked(field, build(present, rows, to, rules)?).map_err(|bad| {
+            let value = present.iter().rfind(|(row, _)| *row == bad.row).map_or("", |(_, value)| *value);
+            Invalid::bad_cast(value, bad.message)
+        }),
+    }
+}
+
 pub(super) fn build<'a>(
     present: &[(usize, &'a str)],
     rows: usize,
     to: &DataType,
     rules: Rules<'_>,
 ) -> Result<ArrayRef, Invalid<'a>> {
+    let values = dense(present, rows);
+    match to {
+        DataType::Struct(fields) => structs(&values, fields, rules),
+        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
+            lists(&values, item, to, |items| build(items, items.len(), item.data_type(), rules))
+        }
+        _ => scalars(&values, to, rules.text),
+    }
+}
+
+/// The value of each row, unless it is absent or null.
+fn dense<'a>(present: &[(usize, &'a str)], rows: usize) -> Vec<Option<&'a str>> {
     let mut values = vec![None; rows];
     for &(row, value) in present {
         values[row] = (value::kind(value) != Kind::Null).then_some(value);
     }
-    match to {
-        DataType::Struct(fields) => structs(&values, fields, rules),
-        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
-            lists(&values, item, to, rules)
+    values
+}
+
+/// Their syntax is checked already, which leaves the numbers that JSON lacks and the depth.
+fn json<'a>(values: &[Option<&'a str>], to: &DataType) -> Result<ArrayRef, Invalid<'a>> {
+    let valid = |value: &'a str| -> Result<Cow<'a, str>, Invalid<'a>> {
+        let may_be_non_finite = value.contains("NaN") || value.contains("Infinity");
+        let text = if may_be_non_finite { Cow::Owned(marked::quote_non_finite(value)) } else { Cow::Borrowed(value) };
+        if text.len() > 2 * MAX_JSON_DEPTH && memchr::memchr2_iter(b'[', b'{', text.as_bytes()).count() > MAX_JSON_DEPTH
+        {
+            TextType::Json.parse(&text).map_err(|error| Invalid::new(value, error.message))?;
         }
-        _ => scalars(&values, to, rules.text),
-    }
+        Ok(text)
+    };
+    let texts = values.iter().map(|value| value.map(valid).transpose()).collect::<Result<Vec<_>, _>>()?;
+    convert::parse(texts.iter().map(|text| text.as_deref()), to, &TextRules::default())
+        .map_err(|bad| Invalid::new(values.get(bad.row).copied().flatten().unwrap_or_default(), bad.message))
 }
 
 fn scalars<'a>(values: &[Option<&'a str>], to: &DataType, rules: &TextRules) -> Result<ArrayRef, Invalid<'a>> {
@@ -72,7 +117,7 @@ fn lists<'a>(
     values: &[Option<&'a str>],
     item: &FieldRef,
     to: &DataType,
-    rules: Rules<'_>,
+    build_items: impl FnOnce(&[(usize, &'a str)]) -> Result<ArrayRef, Invalid<'a>>,
 ) -> Result<ArrayRef, Invalid<'a>> {
     let max_items = MAX_VALUES / leaves(item.data_type()).max(1);
     let mut items: Sparse<'a> = Vec::new();
@@ -92,7 +137,7 @@ fn lists<'a>(
         }
         lengths.push(items.len() - before);
     }
-    let items = build(&items, items.len(), item.data_type(), rules)?;
+    let items = build_items(&items)?;
     let list = ListArray::try_new(Arc::clone(item), OffsetBuffer::from_lengths(lengths), items, nulls(values));
     list.and_then(|list| arrow::compute::cast(&list, to)).map_err(|error| rejected(values, &error))
 }

@@ -8,16 +8,19 @@ use ancho_core::{
 use arrow::{array::ArrayRef, datatypes::FieldRef};
 
 use super::{
-    HEAD_BYTES,
     arrays::Rules,
     column,
-    records::{self, Records},
+    example::Places,
+    records::Records,
     rules,
-    shape::{Keys, Observer},
+    shape::{Keys, Observer, Whole},
+    structure::{HEAD_BYTES, Structure},
     value::{self, Invalid, Kind},
 };
 use crate::{
+    columns::Known,
     format::Inspect,
+    marked,
     text::{
         Chunks,
         sift::{OnBadRow, Siftable, Sifted, check_text_types, must_keep, sift},
@@ -37,24 +40,30 @@ pub(crate) enum Others {
 pub(crate) async fn run(
     file: &SourceFile,
     options: &ReadOptions,
-    wanted: &Inspect,
+    (wanted, known): (&Inspect, &Known),
     fields: &[FieldRef],
     exact: &[FieldRef],
     others: Others,
     on_bad_row: &mut OnBadRow<'_>,
 ) -> Result<Sifted> {
     let (mut chunks, rules) = (Chunks::open(file, options).await?, rules(options));
+    let structure = Structure::detect(&mut chunks, file.name(), options, known).await?;
+    let (records, whole) = (structure.records(), structure.whole_columns(known));
     let head = chunks.window(HEAD_BYTES).await?.0;
-    let records = Records::new(head.trim_ascii_start().starts_with(b"["), records::is_multiline(head));
     // A key that the first rows never have may be that of a column with a default, or of a directory.
     let start = String::from_utf8_lossy(head).to_lowercase();
-    let is_present = |field: &FieldRef| start.contains(&format!("\"{}\"", field.name().to_lowercase()));
+    let fixed = structure.fixed_cells();
+    let is_present = |field: &FieldRef| {
+        start.contains(&format!("\"{}\"", field.name().to_lowercase()))
+            || fixed.iter().any(|(name, _)| name == field.name())
+    };
     let relaxed =
         |field: &FieldRef| field.as_ref().clone().with_nullable(field.is_nullable() || !is_present(field)).into();
     let fields: Vec<FieldRef> = fields.iter().map(relaxed).collect();
     let lossless = TextRules { lossless: true, ..rules.clone() };
     let is_exact = fields.iter().map(|field| must_keep(exact, field)).collect();
-    let check = Check { fields: &fields, is_exact, wanted, rules: &rules, lossless, others };
+    let check =
+        Check { structure: &structure, whole, fields: &fields, is_exact, wanted, rules: &rules, lossless, others };
     let checked = |records: &Records, text: &str, _: usize| {
         let arrays = check.arrays(records, text).map_err(|invalid| invalid.locate(text))?;
         check_text_types(&fields, &arrays)
@@ -63,6 +72,8 @@ pub(crate) async fn run(
 }
 
 struct Check<'c> {
+    structure: &'c Structure,
+    whole: Whole,
     fields: &'c [FieldRef],
     /// For each field, whether it is read by `lossless`.
     is_exact: Vec<bool>,
@@ -78,19 +89,19 @@ impl Check<'_> {
         let mut values = vec![Vec::new(); self.fields.len()];
         for (row, record) in records.found.iter().enumerate() {
             let object = &text[record.clone()];
-            let members = value::members(object)?;
+            let members = self.structure.cells(object)?;
             let mut is_decoded = vec![false; members.len()];
             for (field, values) in self.fields.iter().zip(&mut values) {
                 if let Some(index) = find_name(members.iter().map(|(key, _)| &**key), field.name()) {
                     values.push((row, members[index].1));
-                    is_decoded[index] = !field.data_type().is_nested();
+                    is_decoded[index] = !field.data_type().is_nested() || marked::has_json_items(field);
                 }
             }
             let is_nested = members.iter().any(|member| matches!(value::kind(member.1), Kind::Array | Kind::Object));
             if is_nested || object.contains("\\u") {
                 // Alone, so that the verdict does not depend on the rows before it.
-                let mut observer = Observer::new(self.rules, self.wanted.types, self.wanted.names.as_deref());
-                observer.object(&mut Keys::default(), object, 0)?;
+                let observer = Observer::new(self.rules, self.wanted.types, self.wanted.names.as_deref());
+                observer.in_file(&self.whole, Places::default()).members(&mut Keys::default(), &members, 0)?;
             }
             for (member, is_decoded) in members.iter().zip(is_decoded) {
                 if self.others != Others::Skipped && !is_decoded {
@@ -113,6 +124,11 @@ impl Siftable for Records {
 
     fn first(&self, bytes: &[u8]) -> (usize, Option<usize>) {
         let start = self.found.first().map_or(bytes.len(), |record| record.start);
-        (start, memchr::memchr(b',', &bytes[..start]))
+        (start, bytes[..start].trim_ascii_end().strip_suffix(b",").map(<[u8]>::len))
+    }
+
+    /// The value of a key cannot go without it.
+    fn can_remove(before: &[u8]) -> bool {
+        !before.trim_ascii_end().ends_with(b":")
     }
 }

@@ -1,7 +1,7 @@
 //! Files from their bytes to rows.
 use ancho_core::{
     error::Result,
-    source::{Format, ReadOptions},
+    source::{Format, ReadOptions, SourceSpec},
 };
 use arrow::datatypes::{DataType, Field};
 
@@ -33,6 +33,44 @@ async fn lines_and_arrays_give_the_same_rows() {
     }
     for text in ["", "\n", "[]"] {
         assert_eq!(rows(text, &[]).await.unwrap(), "", "{text:?}");
+    }
+}
+
+#[tokio::test]
+async fn rows_are_found_at_a_path_whatever_surrounds_them() {
+    let at = async |path: &str, text: &str| {
+        let source = SourceSpec::of("file:///t.json", [("json_path".to_owned(), path.to_owned())]).unwrap();
+        load(text.as_bytes(), &source.read_options().unwrap(), &INFER, &[]).await
+    };
+    for (path, text) in [
+        ("data", r#"{"s":"é\"é]é\\é{é é é é é é é","data":[{"a":1},{"a":2}],"z":{"data":[{"a":9}]},"n":-1.5}"#),
+        ("data", "{\"data\":[{\"a\":1}]}\r\n{\"data\":null}\r\n{}\r\n{\"d\\u0061ta\":{\"a\":2}}"),
+        ("$.r[*].rows", r#"{"r":[{"rows":[{"a":1}]},7,{"rows":[]},{"rows":[{"a":2}]}]}"#),
+        ("[1]", r#"[{"page":[1]},[{"a":1},{"a":2}],[{"a":9}]]"#),
+        ("t", r#"{"t":[["a"],[1],[2]]}"#),
+    ] {
+        assert_eq!(at(path, text).await.unwrap(), "a / 1 / 2", "{text}");
+    }
+    for (text, cause) in [
+        (r#"{"rows":[{"a":1}]}"#, "set json_path to 'rows'"),
+        (r#"{"data":7}"#, "neither an array nor an object"),
+        (r#"{"data":[{"a":1}],"next":"cut"#, "ends inside"),
+    ] {
+        let error = at("data", text).await.unwrap_err();
+        assert!(error.message.contains(cause), "{text}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn rows_may_be_arrays_or_plain_values() {
+    for (text, expected) in [
+        (r#"[["name","n"],["Ohio","5"]]"#, "name|n / Ohio|5"),
+        ("[\"name\",\"n\"]\n[\"Ohio\",5]\n", "name|n / Ohio|5"),
+        (r#"[["Ohio","5"],["Utah",null]]"#, "column_1|column_2 / Ohio|5 / Utah|NULL"),
+        ("[1, 2]", "json / 1 / 2"),
+        (r#"[{"a":1}] [{"a":2}]"#, "a / 1 / 2"),
+    ] {
+        assert_eq!(rows(text, &[]).await.unwrap(), expected, "{text}");
     }
 }
 
@@ -105,7 +143,8 @@ async fn faults_name_their_line() {
         ("{\"v\":NaNa}", "line 1:", "invalid JSON"),
         ("[{},\n{\n\"v\":nul}]", "line 3:", "invalid JSON"),
         ("[{},\n{}", "line 2:", "ends inside"),
-        ("[{}]\n[{}]", "line 2:", "text follows"),
+        ("[{}]\n7", "line 2:", "expected a JSON object"),
+        ("[{},\n]", "line 2:", "expected a value"),
         (deep.as_str(), "line 1, column v:", "nested deeper"),
         (wide.as_str(), "line 1:", "limit of 10000"),
     ] {

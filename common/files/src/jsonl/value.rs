@@ -54,6 +54,11 @@ impl<'a> Invalid<'a> {
         Self { condition: Some(Condition::NotNull), ..Self::new(object, crate::text::NULL_REFUSED) }
     }
 
+    /// A value that is not of its column's `JSON` or `UUID` type.
+    pub fn bad_cast(value: &'a str, message: String) -> Self {
+        Self { condition: Some(Condition::BadCast), ..Self::new(value, message) }
+    }
+
     fn syntax(value: &'a str, error: &serde_json::Error) -> Self {
         // The parser counts lines from the start of the value, not of the file.
         let position = format!(" at line {} column {}", error.line(), error.column());
@@ -145,6 +150,13 @@ pub(super) fn items(array: &str) -> Result<impl Iterator<Item = &str>, Invalid<'
         Ok(items.iter().map(|item| unmasked(item, &masked, array)).collect())
     });
     Ok(parsed.map_err(|error: serde_json::Error| Invalid::syntax(array, &error))?.into_iter())
+}
+
+/// Any value, without the space around it. It checks the syntax of all that the value contains.
+pub(super) fn checked(value: &str) -> Result<&str, Invalid<'_>> {
+    let check = |text: &str| serde_json::from_str::<&RawValue>(text).map(drop);
+    let parsed = check(value).or_else(|error| check(&mask_non_finite(value).ok_or(error)?));
+    parsed.map(|()| value.trim_ascii()).map_err(|error| Invalid::syntax(value, &error))
 }
 
 fn parse_members(object: &str) -> serde_json::Result<Vec<Member<'_>>> {

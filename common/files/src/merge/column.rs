@@ -5,10 +5,21 @@ use ancho_core::{
     convert::{Guess, TextRules, common_type, without_null_types},
     error::{Error, Result},
     parameters::TypeFlag,
+    text_types::TextType,
 };
 use arrow::datatypes::{DataType, Field, FieldRef};
 
-use crate::Values;
+use crate::{Values, jsonl::Shape};
+
+/// What a reader knows of a column beyond its [`Values`].
+#[derive(Debug, Default)]
+pub(crate) enum Detail {
+    #[default]
+    None,
+    Marked(TextType),
+    /// Of a JSON file. It takes the place of the values, since only all files together tell the type.
+    Shape(Box<Shape>),
+}
 
 /// A column of the source.
 #[derive(Debug, Default)]
@@ -28,6 +39,10 @@ pub(super) struct Merged {
     nested: HashMap<Vec<String>, Guess>,
     /// Raised only if the type is not declared.
     conflict: Option<Error>,
+    /// The values of JSON files, until [`Self::settle`].
+    shape: Option<Shape>,
+    /// That of the files that have values, if they agree.
+    text_type: Option<TextType>,
 }
 
 impl Merged {
@@ -36,8 +51,16 @@ impl Merged {
     }
 
     /// Takes the column of a file into account.
-    pub(super) fn add(&mut self, file: &str, values: &Values) {
+    pub(super) fn add(&mut self, file: &str, values: &Values, detail: Detail) {
         self.in_files = true;
+        let text_type = match detail {
+            Detail::Shape(shape) => return self.shape.get_or_insert_default().add_file(*shape),
+            Detail::Marked(text_type) => Some(text_type),
+            Detail::None => None,
+        };
+        if !matches!(values, Values::Typed { data_type: DataType::Null, .. }) {
+            self.text_type = text_type.filter(|_| self.is_empty() || self.text_type == text_type);
+        }
         match values {
             Values::Text(guess) => self.add_text(file, guess),
             Values::Typed { data_type, nullable, unsupported, .. } => {
@@ -57,6 +80,25 @@ impl Merged {
                 }
             }
         }
+    }
+
+    /// Ends the inference for JSON files, and returns its notes. A key is no `JSON`, in which `"a"` has quotes.
+    pub(super) fn settle(&mut self, stored: Option<&DataType>, is_key: bool, with_files: bool) -> Vec<String> {
+        let Some(mut shape) = self.shape.take() else { return Vec::new() };
+        shape.settle(&self.name, stored);
+        // The names of directories are no JSON either.
+        let may_be_json = !is_key && self.text.is_none();
+        let notes = shape.notes(&self.name, may_be_json, with_files);
+        let values = shape.into_column();
+        let detail = if may_be_json && values.is_json() { Detail::Marked(TextType::Json) } else { Detail::None };
+        self.add("of JSON", &values, detail);
+        notes
+    }
+
+    /// Whether no value tells its type.
+    pub(super) fn is_empty(&self) -> bool {
+        self.typed.as_ref().is_none_or(|(data_type, _)| data_type.is_null())
+            && self.text.as_ref().is_none_or(|(guess, _)| matches!(guess.data_type(), Ok(DataType::Null)))
     }
 
     /// Takes the value of a Hive directory into account.
@@ -110,6 +152,19 @@ impl Merged {
              column's type{TypeFlag}, or load the files separately",
             self.name
         ))
+    }
+
+    /// A nullable field of [`Self::data_type`]. A stored column that keeps its type also stays `JSON`, `UUID` or neither.
+    pub(super) fn field(&self, stored: Option<&Field>) -> Result<Field> {
+        let data_type = self.data_type(stored.map(Field::data_type))?;
+        let text_type = match stored.filter(|stored| *stored.data_type() == data_type) {
+            Some(stored) => TextType::of(stored),
+            None => self.text_type.filter(|_| data_type.is_string() && self.text.is_none()),
+        };
+        Ok(match text_type {
+            Some(text_type) => text_type.mark(Field::new(&self.name, DataType::Utf8View, true)),
+            None => Field::new(&self.name, data_type, true),
+        })
     }
 
     /// The type that holds all values: that of the stored column, if it does.

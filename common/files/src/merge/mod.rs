@@ -3,6 +3,7 @@ mod column;
 mod digits;
 mod exact;
 mod names;
+mod remarks;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use ancho_core::{
 };
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 
+pub(super) use self::column::Detail;
 use self::column::Merged;
 pub(super) use self::digits::check_digits;
 pub use self::digits::first_changed;
@@ -95,12 +97,21 @@ impl Merger {
         (0..self.columns.len()).filter(|index| !named.contains(index)).collect()
     }
 
-    /// Adds a file.
-    pub(super) fn add(&mut self, file: &str, columns: &[Column], directories: &[Directory]) -> Result<Placement> {
+    /// Adds a file. `details` is empty, or has one for each column.
+    pub(super) fn add(
+        &mut self,
+        file: &str,
+        columns: &[Column],
+        details: Vec<Detail>,
+        directories: &[Directory],
+    ) -> Result<Placement> {
         self.files += 1;
         let inferred = matches!(self.wanted, Columns::Inferred { .. });
-        let mapping =
-            if inferred { self.add_inferred(file, columns)? } else { self.add_given(file, columns, directories)? };
+        let mapping = if inferred {
+            self.add_inferred(file, columns, details)?
+        } else {
+            self.add_given(file, columns, directories)?
+        };
         let mut constants: Vec<(usize, String)> = Vec::new();
         for Directory { key, value } in directories {
             let index = match self.find(key) {
@@ -164,7 +175,7 @@ impl Merger {
         self.by_name(columns).1.len() < columns.len()
     }
 
-    fn add_inferred(&mut self, file: &str, columns: &[Column]) -> Result<ColumnMapping> {
+    fn add_inferred(&mut self, file: &str, columns: &[Column], mut details: Vec<Detail>) -> Result<ColumnMapping> {
         let (first, count) = self.first.get_or_insert_with(|| (file.to_owned(), columns.len()));
         if self.by_position && *count != columns.len() {
             return Err(Error::invalid(format!(
@@ -182,7 +193,11 @@ impl Merger {
         }
         for (merged, index) in self.columns.iter_mut().zip(&mapping) {
             if let Some(index) = index {
-                merged.add(file, &columns[*index].values);
+                merged.add(
+                    file,
+                    &columns[*index].values,
+                    details.get_mut(*index).map(std::mem::take).unwrap_or_default(),
+                );
             }
         }
         Ok(mapping)
@@ -220,6 +235,13 @@ impl Merger {
         };
         for (present, index) in self.present.iter_mut().zip(&mapping) {
             *present |= index.is_some();
+        }
+        if self.is_import() {
+            for (merged, index) in self.columns.iter_mut().zip(&mapping) {
+                if let Some(index) = index {
+                    merged.add(file, &columns[*index].values, Detail::None);
+                }
+            }
         }
         Ok(mapping)
     }
@@ -319,13 +341,13 @@ impl Merger {
         order.sort_by_key(|index| (position[*index].unwrap_or(usize::MAX), !self.columns[*index].in_files));
         let field = |index: usize| -> Result<(usize, Field)> {
             let (column, stored) = (&self.columns[index], position[index].map(|at| &stored[at]));
-            let data_type = match declared_as[index] {
-                Some(declared) => declared.data_type().clone(),
-                None => column.data_type(stored.map(|field| field.data_type()))?,
+            let typed = match declared_as[index] {
+                Some(declared) => Field::clone(declared),
+                None => column.field(stored.map(AsRef::as_ref))?,
             };
             let padded = declared_as[index].filter(|field| field.name().trim() != field.name());
             let name = stored.or(padded).map_or(&column.name, |field| field.name());
-            Ok((index, Field::new(name, data_type, column.required_in < self.files)))
+            Ok((index, typed.with_name(name).with_nullable(column.required_in < self.files)))
         };
         order.into_iter().map(field).collect()
     }

@@ -29,7 +29,7 @@ fn inferred(declared: &[(&str, DataType)], stored: &[(&str, DataType)]) -> Merge
 
 fn merged(mut merger: Merger, files: &[(&str, Vec<Column>)]) -> Result<Vec<FieldRef>> {
     for (path, columns) in files {
-        merger.add(path, columns, &directories(path))?;
+        merger.add(path, columns, Vec::new(), &directories(path))?;
     }
     Ok(merger.finish("source")?.0.fields().to_vec())
 }
@@ -105,10 +105,10 @@ fn without_a_header_the_number_of_columns_must_match() {
     let mut merger = Merger::new(Columns::copied(fields(&[("k", Int64), ("v", Int64)]), true), true);
     let hive = directories("k=7/a");
     let all = Placement { mapping: vec![Some(0), Some(1)], constants: Vec::new() };
-    assert_eq!(merger.add("a", &columns[..2], &hive).unwrap(), all);
+    assert_eq!(merger.add("a", &columns[..2], Vec::new(), &hive).unwrap(), all);
     let rest = Placement { mapping: vec![None, Some(0)], constants: vec![(0, "7".into())] };
-    assert_eq!(merger.add("a", &columns[..1], &hive).unwrap(), rest);
-    assert!(merger.add("a", &columns, &[]).unwrap_err().message.contains("3 columns, and 2 are expected"));
+    assert_eq!(merger.add("a", &columns[..1], Vec::new(), &hive).unwrap(), rest);
+    assert!(merger.add("a", &columns, Vec::new(), &[]).unwrap_err().message.contains("3 columns, and 2 are expected"));
 
     let merger = Merger::new(Columns::Inferred { declared: Vec::new(), stored: None }, true);
     let error = merged(merger, &[("a", columns.to_vec()), ("b", columns[..2].to_vec())]).unwrap_err();
@@ -151,7 +151,7 @@ fn unsupported_types_are_reported_unless_a_type_is_declared() {
     let values = Values::Typed { data_type: Int64, nullable: true, unsupported: Some(duration.clone()) };
     let columns = ["a", "b"].map(|name| Column { name: name.into(), values: values.clone() });
     let mut merger = inferred(&[("a", Int64)], &[("B", Utf8)]);
-    merger.add("f", &columns, &[]).unwrap();
+    merger.add("f", &columns, Vec::new(), &[]).unwrap();
     let (schema, order) = merger.finish("source").unwrap();
     assert_eq!(merger.unsupported(&schema, &order), HashMap::from([("B".to_owned(), duration)]));
 }
@@ -169,7 +169,7 @@ fn inexact(data_type: &DataType, path: &str, columns: &[Column]) -> Option<Strin
     let fields = fields(&[("v", data_type.clone())]);
     let given = Columns::Given { exact: Some(fields.clone()), fields, strict: false, skip_empty_rows: true };
     let mut merger = Merger::new(given, false);
-    merger.add(path, columns, &directories(path)).unwrap();
+    merger.add(path, columns, Vec::new(), &directories(path)).unwrap();
     merger.check_exact().err().map(|error| error.message)
 }
 

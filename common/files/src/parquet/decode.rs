@@ -33,6 +33,7 @@ use super::{
     },
     footer::Footer,
     leaves::{FileColumn, lacks_int96_unit, without_dictionaries},
+    logical::Logical,
 };
 
 /// Column chunks that lie closer than this are fetched with one request.
@@ -87,13 +88,14 @@ struct Decoder {
     task: ReadTask,
     batches: ParquetRecordBatchStream<Chunks>,
     /// For each field of the task, its position in the library's batches and its column.
-    columns: Vec<(usize, FileColumn)>,
+    columns: Vec<(usize, FileColumn, Logical)>,
     rows_read: u64,
 }
 
 impl Decoder {
     fn new(source: Source, task: ReadTask, footer: Footer) -> Result<Self> {
         let Footer { metadata, columns, .. } = footer;
+        let logical = Logical::of_columns(metadata.file_metadata(), &columns);
         let mut selected = task.columns.clone();
         selected.sort_unstable();
         selected.dedup();
@@ -121,7 +123,8 @@ impl Decoder {
             .build()
             .map_err(|error| failure(&source, error))?;
         let position = |index: usize| selected.partition_point(|other| *other < index);
-        let columns = task.columns.iter().map(|index| (position(*index), columns[*index].clone())).collect();
+        let columns =
+            task.columns.iter().map(|index| (position(*index), columns[*index].clone(), logical[*index])).collect();
         Ok(Self { source, task, batches, columns, rows_read: 0 })
     }
 
@@ -132,8 +135,9 @@ impl Decoder {
         self.source.check_rows(&self.task.split, self.rows_read, batch.is_none())?;
         let Some(batch) = batch else { return Ok(None) };
         let mut arrays = Vec::with_capacity(self.columns.len());
-        for ((position, column), to) in self.columns.iter().zip(self.task.schema.fields()) {
+        for ((position, column, logical), to) in self.columns.iter().zip(self.task.schema.fields()) {
             let finished = column.finish(batch.schema_ref().field(*position), batch.column(*position), to.data_type());
+            let finished = finished.and_then(|finished| logical.finish(finished, to));
             arrays.push(finished.map_err(|bad| self.source.bad_value(to.name(), first, &bad))?);
         }
         self.source.batch(&self.task, first, &arrays).map(Some)

@@ -183,7 +183,7 @@ pub(super) fn without_dictionaries(data_type: &DataType) -> DataType {
     }
 }
 
-fn map_children(data_type: &DataType, mut map: impl FnMut(&Field) -> Field) -> DataType {
+pub(super) fn map_children(data_type: &DataType, mut map: impl FnMut(&Field) -> Field) -> DataType {
     let mut map = |child: &FieldRef| Arc::new(map(child.as_ref()));
     match data_type {
         DataType::Struct(fields) => DataType::Struct(fields.iter().map(map).collect()),

@@ -1,12 +1,15 @@
 //! Parquet files. A split is a run of row groups.
 mod decode;
 mod footer;
+mod geometry;
 mod leaves;
+mod logical;
 mod nesting;
 mod opened;
 mod statistics;
 #[cfg(test)]
 mod tests;
+mod variant;
 
 use std::sync::Arc;
 
@@ -14,6 +17,7 @@ use ancho_core::{
     error::{ErrorKind, Result},
     object_stores::SourceFile,
     source::{ReadOptions, data_format::Format},
+    text_types::TextType,
 };
 use arrow::{
     array::RecordBatch,
@@ -25,11 +29,15 @@ use futures::{
     stream::{self, BoxStream},
 };
 
-use self::footer::Footer;
 pub use self::opened::ParquetFile;
+#[doc(hidden)]
+pub use self::variant::variants_as_json;
+use self::{footer::Footer, logical::Logical};
 use super::{
     binary::{Source, join_parts, row_counts},
+    columns::Known,
     format::{Inspect, Inspection, ReadTask, Split},
+    note::Note,
 };
 
 /// The layout of a file whose statistics do not rule out an infinite date or timestamp.
@@ -41,6 +49,15 @@ pub const INFINITE_TIMES: &str = "infinite times";
 /// # Errors
 /// `Invalid` if the file is corrupt or has two columns of one name; those of its store.
 pub async fn inspect(file: &SourceFile, _options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
+    Ok(inspect_with_notes(file, wanted, &Known::default()).await?.0)
+}
+
+/// Also returns for each column whether it is `JSON` or `UUID`.
+pub(crate) async fn inspect_with_notes(
+    file: &SourceFile,
+    wanted: &Inspect,
+    known: &Known,
+) -> Result<(Inspection, Vec<Note>, Vec<Option<TextType>>)> {
     let source = Source { file: file.clone(), format: Format::Parquet };
     let inspection = async {
         let footer = match Footer::read(&source, true).await {
@@ -50,10 +67,20 @@ pub async fn inspect(file: &SourceFile, _options: &ReadOptions, wanted: &Inspect
         };
         let splits = join_parts(footer.row_groups(), file.size(), footer.bytes);
         let layout = if statistics::may_have_infinite_times(&footer) { INFINITE_TIMES } else { "" };
+        let logical = Logical::of_columns(footer.metadata.file_metadata(), &footer.columns).into_iter();
+        let logical = logical.zip(&footer.columns).map(|(own, column)| own.for_column(column.field.name(), known));
+        let logical: Vec<Logical> = logical.collect();
         let found = if wanted.types { decode::with_int96_units(source.clone(), footer).await? } else { footer.columns };
-        let fields: Vec<Field> = found.iter().map(leaves::FileColumn::described).collect();
+        let fields: Vec<Field> =
+            found.iter().zip(&logical).map(|(column, own)| own.described(column.described())).collect();
         let columns = source.columns(&fields)?;
-        Ok(Inspection { columns, splits, layout: layout.to_owned() })
+        let notes = logical
+            .iter()
+            .enumerate()
+            .filter_map(|(index, own)| own.note(index).filter(|_| known.field(&columns[index].name).is_none()));
+        let notes = notes.collect();
+        let text_types = logical.into_iter().map(Logical::text_type).collect();
+        Ok((Inspection { columns, splits, layout: layout.to_owned() }, notes, text_types))
     };
     source.catch_panics(inspection).await
 }

@@ -1,7 +1,7 @@
 //! Excludes row groups by their statistics, where those are certain to order values as the table does.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_core::calendar::infinity;
+use ancho_core::{calendar::infinity, text_types::TextType};
 use arrow::{
     array::{ArrayRef, BooleanArray, UInt64Array},
     datatypes::{DataType, Field, FieldRef, Schema},
@@ -72,6 +72,8 @@ fn converter<'a>(footer: &'a Footer, index: usize, field: &'a Field) -> Option<S
         || data_type.is_string()
         || matches!(data_type, DataType::Date32 | DataType::Timestamp(..));
     let is_unchanged = column.leaves == [Leaf::Plain] && as_view(column.field.data_type()) == as_view(data_type);
+    // Reading changes the spelling of a UUID.
+    let is_unchanged = is_unchanged && TextType::of(field) != Some(TextType::Uuid);
     if !(is_ordered && is_unchanged && has_reliable_order(&footer.metadata, column.first_leaf)) {
         return None;
     }

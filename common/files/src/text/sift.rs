@@ -49,6 +49,11 @@ pub trait Siftable: Cutter + Clone {
 
     /// Where the first record of the last cut starts, and the separator before it.
     fn first(&self, bytes: &[u8]) -> (usize, Option<usize>);
+
+    /// Whether the text stays well-formed without the record that follows these bytes.
+    fn can_remove(_before: &[u8]) -> bool {
+        true
+    }
 }
 
 /// `check` gets the cutter after a cut, with the text and the number of its rows.
@@ -59,6 +64,8 @@ pub async fn sift<C: Siftable>(
     on_bad_row: &mut OnBadRow<'_>,
 ) -> Result<Sifted> {
     let (mut sifted, mut rows, mut window) = (Sifted::default(), 1, WINDOW_BYTES);
+    // Whether the next record follows one that stays, such as a header, in its array.
+    let mut follows_kept = true;
     loop {
         let (bytes, last) = chunks.window(window).await?;
         let mut tried = cutter.clone();
@@ -90,7 +97,12 @@ pub async fn sift<C: Siftable>(
         let (offset, chunk) = (chunks.offset(), chunks.take(cut.len));
         let (text, at) = (chunk.text()?, |at: usize| offset + at as u64);
         let (start, separator) = tried.first(text.as_bytes());
-        if let Err(Fault { column, message, .. }) = checked {
+        follows_kept &= separator.is_some();
+        if let Err(fault) = checked {
+            if !C::can_remove(&text.as_bytes()[..start]) {
+                return Err(chunk.error(fault));
+            }
+            let Fault { column, message, .. } = fault;
             on_bad_row(BadRow {
                 line: chunk.line_at(start),
                 column,
@@ -101,7 +113,8 @@ pub async fn sift<C: Siftable>(
             sifted.bad_rows += 1;
         } else {
             // The first row that stays has none before it.
-            let needless = separator.filter(|_| sifted.good_rows == 0);
+            let needless = separator.filter(|_| !follows_kept);
+            follows_kept = true;
             sifted.removed.extend(needless.map(|separator| at(separator)..at(separator + 1)));
             sifted.good_rows += cut.rows as u64;
             rows = MAX_ROWS.min(rows * 2);
@@ -116,7 +129,7 @@ pub fn must_keep(exact: &[FieldRef], field: &FieldRef) -> bool {
     (can_change(to) || to.is_nested()) && exact.iter().any(|other| other.name() == field.name())
 }
 
-/// Fails if a table would refuse a string for its `JSON`, `UUID` or bounded column. Readers leave that to the table.
+/// Fails if a table would refuse a string for its column. Readers leave bounds and `JSONB` to the table.
 pub fn check_text_types(fields: &[FieldRef], arrays: &[ArrayRef]) -> Result<(), Fault> {
     let check = |field: &FieldRef, values: &ArrayRef| -> Result<()> {
         let schema = Arc::new(Schema::new(vec![field.as_ref().clone().with_data_type(DataType::Utf8View)]));

@@ -14,7 +14,7 @@ use futures::{
     stream::{self, BoxStream},
 };
 use parquet::{
-    arrow::ArrowWriter,
+    arrow::{ArrowWriter, arrow_writer::ArrowWriterOptions},
     basic::{Compression, ZstdLevel},
     errors::ParquetError,
     file::properties::WriterProperties,
@@ -24,6 +24,7 @@ use super::{
     Framing, Style,
     csv_lines::CsvLines,
     json_lines::{self, JsonArray},
+    logical_types,
     workbook::Workbook,
 };
 
@@ -44,7 +45,8 @@ pub(super) struct Encoding {
 }
 
 enum Encoder {
-    Parquet(Box<ArrowWriter<Vec<u8>>>),
+    /// With the columns as it takes them.
+    Parquet(Box<ArrowWriter<Vec<u8>>>, SchemaRef),
     Csv(CsvLines),
     Jsonl,
     JsonArray(JsonArray),
@@ -70,8 +72,10 @@ impl Encoding {
             Format::Parquet => {
                 let level = ZstdLevel::try_new(3).map_err(|e| Error::internal(e.to_string()))?;
                 let properties = WriterProperties::builder().set_compression(Compression::ZSTD(level)).build();
-                let writer = ArrowWriter::try_new(Vec::new(), Arc::clone(&schema), Some(properties));
-                Encoder::Parquet(Box::new(writer.map_err(not_parquet)?))
+                let (stored, described) = logical_types::schemas(&schema).map_err(not_parquet)?;
+                let settings = ArrowWriterOptions::new().with_properties(properties).with_parquet_schema(described);
+                let writer = ArrowWriter::try_new_with_options(Vec::new(), Arc::clone(&stored), settings);
+                Encoder::Parquet(Box::new(writer.map_err(not_parquet)?), stored)
             }
             Format::Csv if framing == Framing::Workbook => {
                 Encoder::Workbook(Box::new(Workbook::new(&schema, options.csv.has_header)?))
@@ -124,7 +128,7 @@ impl Encoding {
         let Some(batch) = self.rows.next().await else {
             self.ended = true;
             match &mut self.encoder {
-                Encoder::Parquet(writer) => {
+                Encoder::Parquet(writer, _) => {
                     writer.finish().map_err(not_parquet)?;
                     self.out = mem::take(writer.inner_mut());
                 }
@@ -139,7 +143,10 @@ impl Encoding {
             *count += batch.num_rows() as u64;
         }
         match &mut self.encoder {
-            Encoder::Parquet(writer) => {
+            Encoder::Parquet(writer, stored) => {
+                let columns = self.schema.fields().iter().zip(batch.columns());
+                let columns = columns.map(|(field, values)| logical_types::stored(field, values));
+                let batch = RecordBatch::try_new(Arc::clone(stored), columns.collect::<Result<_>>()?)?;
                 writer.write(&batch).map_err(not_parquet)?;
                 if writer.in_progress_size() >= MAX_ROW_GROUP_BYTES {
                     writer.flush().map_err(not_parquet)?;

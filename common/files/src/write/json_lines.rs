@@ -6,9 +6,9 @@ use ancho_core::{
     error::{Error, Result},
 };
 use arrow::{
-    array::{Array, AsArray, Float64Array},
+    array::{Array, ArrayRef, AsArray, Float64Array, StringViewArray, StringViewBuilder},
     compute::cast,
-    datatypes::{DataType, FieldRef, Float64Type},
+    datatypes::{DataType, Field, FieldRef, Float64Type},
     error::ArrowError,
     json::writer::{
         Encoder, EncoderFactory, EncoderOptions, LineDelimited, NullableEncoder, WriterBuilder, make_encoder,
@@ -16,9 +16,29 @@ use arrow::{
     record_batch::RecordBatch,
 };
 
+use crate::marked;
+
+/// The JSON text of each value.
+pub(crate) fn json_texts(array: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let options = EncoderOptions::default().with_explicit_nulls(true).with_encoder_factory(Arc::new(Encoders));
+    let field = Arc::new(Field::new("", array.data_type().clone(), true));
+    let mut encoder = make_encoder(&field, array.as_ref(), &options)?;
+    let (mut texts, mut text, nulls) = (StringViewBuilder::new(), Vec::new(), array.logical_nulls());
+    for row in 0..array.len() {
+        if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
+            texts.append_null();
+            continue;
+        }
+        text.clear();
+        encoder.encode(row, &mut text);
+        texts.append_value(String::from_utf8_lossy(&text));
+    }
+    Ok(Arc::new(texts.finish()))
+}
+
 /// Appends the rows.
 pub(super) fn rows(batch: &RecordBatch, out: &mut Vec<u8>) -> Result<()> {
-    let builder = WriterBuilder::new().with_explicit_nulls(true).with_encoder_factory(Arc::new(NonFinite));
+    let builder = WriterBuilder::new().with_explicit_nulls(true).with_encoder_factory(Arc::new(Encoders));
     let written = builder.build::<_, LineDelimited>(out).write(batch);
     written.map_err(|e| Error::unsupported(format!("these columns cannot be written as JSON: {e}")))
 }
@@ -48,11 +68,12 @@ impl JsonArray {
     }
 }
 
-/// Writes NaN and the infinities as strings, as PostgreSQL does. Arrow would write `null`.
+/// Writes `JSON` as values, not as strings. Writes NaN and the infinities as strings, as PostgreSQL does; Arrow would
+/// write `null`.
 #[derive(Debug)]
-struct NonFinite;
+struct Encoders;
 
-impl EncoderFactory for NonFinite {
+impl EncoderFactory for Encoders {
     fn make_default_encoder<'a>(
         &self,
         field: &'a FieldRef,
@@ -60,6 +81,15 @@ impl EncoderFactory for NonFinite {
         _: &'a EncoderOptions,
     ) -> Result<Option<NullableEncoder<'a>>, ArrowError> {
         static PLAIN: LazyLock<EncoderOptions> = LazyLock::new(EncoderOptions::default);
+        let lists = array.as_list_opt::<i32>().filter(|_| marked::has_json_items(field));
+        if lists.is_some() || (marked::is_json(field) && array.data_type().is_string()) {
+            let texts = cast(lists.map_or(array, |lists| lists.values().as_ref()), &DataType::Utf8View)?;
+            let encoder = JsonEncoder {
+                texts: texts.as_string_view().clone(),
+                offsets: lists.map(|lists| lists.value_offsets()),
+            };
+            return Ok(Some(NullableEncoder::new(Box::new(encoder), array.nulls().cloned())));
+        }
         if let Some(signs) = infinity::signs(array) {
             let encoder = TimeEncoder { signs, finite: make_encoder(field, array, &PLAIN)? };
             return Ok(Some(NullableEncoder::new(Box::new(encoder), array.nulls().cloned())));
@@ -70,6 +100,36 @@ impl EncoderFactory for NonFinite {
         let values = cast(array, &DataType::Float64)?.as_primitive::<Float64Type>().clone();
         let encoder = FloatEncoder { values, finite: make_encoder(field, array, &PLAIN)? };
         Ok(Some(NullableEncoder::new(Box::new(encoder), array.nulls().cloned())))
+    }
+}
+
+struct JsonEncoder<'a> {
+    texts: StringViewArray,
+    /// Of the lists of a `JSON[]`.
+    offsets: Option<&'a [i32]>,
+}
+
+impl JsonEncoder<'_> {
+    /// A row stays on one line. In JSON, a line break can only be white space.
+    fn value(&self, index: usize, out: &mut Vec<u8>) {
+        let text = if self.texts.is_null(index) { "null" } else { self.texts.value(index).trim_ascii() };
+        if memchr::memchr2(b'\n', b'\r', text.as_bytes()).is_none() {
+            out.extend_from_slice(text.as_bytes());
+        } else {
+            out.extend(text.bytes().map(|byte| if matches!(byte, b'\n' | b'\r') { b' ' } else { byte }));
+        }
+    }
+}
+
+impl Encoder for JsonEncoder<'_> {
+    fn encode(&mut self, row: usize, out: &mut Vec<u8>) {
+        let Some(offsets) = self.offsets else { return self.value(row, out) };
+        out.push(b'[');
+        for index in offsets[row]..offsets[row + 1] {
+            out.extend((index > offsets[row]).then_some(b','));
+            self.value(index as usize, out);
+        }
+        out.push(b']');
     }
 }
 
@@ -105,7 +165,7 @@ impl Encoder for FloatEncoder<'_> {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{ArrayRef, Float32Array, StringArray};
+    use arrow::array::{Float32Array, StringArray};
 
     use super::*;
 

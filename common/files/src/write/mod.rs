@@ -2,6 +2,7 @@
 mod csv_lines;
 mod encoding;
 mod json_lines;
+mod logical_types;
 mod partitions;
 mod sheet;
 mod workbook;
@@ -18,6 +19,7 @@ use datafusion::{
 use futures::TryStreamExt;
 
 use self::encoding::Encoding;
+pub(crate) use self::json_lines::json_texts;
 #[doc(hidden)]
 pub use self::partitions::HiveLayout;
 use crate::listing::names::extensions;

@@ -5,9 +5,12 @@ use ancho_common::{
     clock::now_ms,
     error::{Error, Result},
     plan::source_scan::source_error,
-    source::remote::{
-        Remote,
-        http::{Options, Request, pagination::Pagination},
+    source::{
+        json_path::JsonPath,
+        remote::{
+            Remote,
+            http::{Options, Request, json_path, pagination::Pagination},
+        },
     },
 };
 use ancho_macros::async_trait;
@@ -38,7 +41,7 @@ const MAX_BYTES: u64 = 256 << 20;
 
 /// See the module.
 #[derive(Debug, Clone)]
-pub struct Api(Arc<Options>, Pagination);
+pub struct Api(Arc<Options>, Pagination, Option<JsonPath>);
 
 impl Api {
     /// It does not contact the server.
@@ -46,7 +49,7 @@ impl Api {
     /// # Errors
     /// `Invalid` if the parameters are wrong.
     pub fn of(remote: &Remote) -> Result<Self> {
-        Ok(Self(Arc::new(Options::of(remote)?), Pagination::of(remote)))
+        Ok(Self(Arc::new(Options::of(remote)?), Pagination::of(remote), json_path(remote)))
     }
 
     /// How many requests of one scan may run at once.
@@ -94,7 +97,11 @@ impl Api {
             bytes += response.body.size();
             let (status, content, now) = (response.status, response.body.into_bytes()?, now_ms());
             let is_past_end = !seen.is_empty() && content.is_empty();
-            let contents = if is_past_end { Vec::new() } else { rows::contents(&content, self.0.is_text)? };
+            let contents = match &self.2 {
+                _ if is_past_end => Vec::new(),
+                Some(path) => rows::contents_at(&content, path)?,
+                None => rows::contents(&content, self.0.is_text)?,
+            };
             count += contents.len();
             if bytes > MAX_BYTES || count > rows::MAX_ROWS {
                 let (mib, most) = (MAX_BYTES >> 20, rows::MAX_ROWS);

@@ -3,7 +3,8 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
-    source::remote::http::Request,
+    files::jsonl::rows_at,
+    source::{json_path::JsonPath, remote::http::Request},
 };
 use arrow::{
     array::{ArrayRef, Int32Array, RecordBatch, StringViewArray, TimestampMicrosecondArray, UInt32Array},
@@ -31,14 +32,23 @@ pub(super) fn schema() -> SchemaRef {
     Arc::new(Schema::new(fields))
 }
 
-/// The contents of a body's rows: the elements of a JSON array, the objects of JSON Lines, or else the whole text.
-pub(super) fn contents(body: &[u8], is_text: bool) -> Result<Vec<&str>> {
+fn text_of(body: &[u8]) -> Result<&str> {
     // Some servers ignore `Accept-Encoding: identity`.
     if body.starts_with(&[0x1f, 0x8b]) {
         return Err(Error::unsupported("the response is compressed with gzip, which only files may be"));
     }
     let text = std::str::from_utf8(body).map_err(|_| Error::invalid("the response is not text in UTF-8"))?;
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    Ok(text.strip_prefix('\u{feff}').unwrap_or(text))
+}
+
+/// The contents of the rows that a body has at `json_path`.
+pub(super) fn contents_at<'b>(body: &'b [u8], path: &JsonPath) -> Result<Vec<&'b str>> {
+    rows_at(text_of(body)?, path, MAX_ROWS).map_err(|error| error.context("the response"))
+}
+
+/// The contents of a body's rows: the elements of a JSON array, the objects of JSON Lines, or else the whole text.
+pub(super) fn contents(body: &[u8], is_text: bool) -> Result<Vec<&str>> {
+    let text = text_of(body)?;
     let values: Option<Vec<&RawValue>> = match text.trim_start().as_bytes().first() {
         Some(b'[') if !is_text => serde_json::from_str(text).ok(),
         Some(b'{') if !is_text => {

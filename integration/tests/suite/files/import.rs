@@ -100,6 +100,23 @@ fn an_import_takes_files_as_people_have_them() {
     });
 }
 
+#[test]
+fn json_variants_and_geometries_load_as_in_duckdb() {
+    semi_structured("default");
+}
+
+fn semi_structured(group: &'static str) {
+    run(async move {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let dir = cluster.dir().join("files");
+        fs::create_dir_all(&dir)?;
+        let (binary, dir) = (binary()?.display().to_string(), dir.display().to_string());
+        crate::python::python(&["semi_structured", group, &binary, &cluster.flight_url(), &dir]).await?;
+        cluster.stop().await
+    });
+}
+
 async fn says_what_it_decided(user: &User) -> Result<()> {
     user.write("東京.csv", "Sales\n\nk,x\n1,a\n1,b\n2,c\n")?;
     user.import("東京.csv --dry-run", true, &["k BIGINT", "skipped 2 lines", "┆ c", "would have created 東京: 3 rows"])
@@ -318,4 +335,11 @@ async fn sets_bad_rows_aside(user: &User) -> Result<()> {
         assert_eq!(user.rows(&format!("SELECT * FROM {table}")).await?, ["1|NA", "3|FR", "NA|DE"]);
     }
     Ok(())
+}
+
+mod full {
+    #[test]
+    fn json_has_its_rows_types_and_notes_in_every_way_of_loading() {
+        super::semi_structured("full");
+    }
 }

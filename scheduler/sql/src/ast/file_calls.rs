@@ -85,7 +85,7 @@ pub(super) fn call_for_file_name(table: &mut TableFactor) {
     };
     let function = match extension {
         "csv" | "tsv" => "read_csv",
-        "json" | "jsonl" | "ndjson" => "read_json",
+        "json" | "jsonl" | "ndjson" | "geojson" | "geojsonl" => "read_json",
         "parquet" => "read_parquet",
         "vortex" => "read_vortex",
         _ => return,

@@ -134,7 +134,9 @@ fn v4_form_of_call(call: &Function) -> Option<String> {
     let is_ordered = list.clauses.iter().any(|clause| matches!(clause, FunctionArgumentClause::OrderBy(_)));
     let form = match list.args.as_slice() {
         [.., FunctionArg::Named { name: word, .. }] if folded(word) == "variadic" => "VARIADIC",
-        [.., FunctionArg::Named { .. }] if name.starts_with("jsonb_") => "a named argument",
+        [.., FunctionArg::Named { .. }] if name.starts_with("jsonb_") || name.starts_with("unnest") => {
+            "a named argument"
+        }
         _ if name == "string_agg" && !call.within_group.is_empty() => "WITHIN GROUP",
         _ if hypothetical::formula(&name, call).is_some() => "WITHIN GROUP",
         [_, _] if name == "width_bucket" => "an array",

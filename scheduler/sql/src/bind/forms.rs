@@ -11,9 +11,7 @@ use ancho_semantics::{
 use datafusion::{
     common::TableReference,
     logical_expr::{
-        Cast, Expr, GetFieldAccess, ScalarUDF, TryCast,
-        expr::Unnest,
-        lit,
+        Cast, Expr, GetFieldAccess, ScalarUDF, TryCast, lit,
         sqlparser::ast::{
             self,
             ArrayElemTypeDef::{AngleBracket, SquareBracket},
@@ -32,7 +30,6 @@ use super::{
     literals::Numbers,
     rows::as_tuple,
     scope::{HIDDEN, Scope, table_name},
-    unnest::check_unnested,
 };
 use crate::{
     ast::{catalog_forms::cast_as_call, shorthands, time_forms::TAKE_UNIT, typed_operators::is_span},
@@ -157,13 +154,7 @@ impl Binder<'_> {
                     scope,
                 )?
             }
-            ("unnest" | "unnest_outer", Some(list)) => {
-                let list = self.expr(list, scope)?;
-                check_unnested(&list, scope)?;
-                let element = Expr::Unnest(Unnest { expr: Box::new(list), outer: name == "unnest_outer" });
-                self.with_registered_type(element, scope.schema)
-            }
-            ("unnest" | "unnest_outer", None) => return Err(Error::invalid(format!("{name} takes one list")).into()),
+            ("unnest" | "unnest_outer", _) => self.unnest_call(name, call, scope)?,
             ("row", _) if self.is_postgresql() && !arguments_of(call).is_empty() => {
                 self.written_row(arguments_of(call), scope)?
             }

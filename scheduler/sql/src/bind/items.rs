@@ -35,6 +35,7 @@ use super::{
     scope::{Reach, Scope, ScopeColumn, ambiguous, table_name, table_reference},
     select::Clauses,
     types::SqlType,
+    unnest::flattened,
 };
 use crate::{
     ast::{duplicate_columns::MARK, set_functions::SET_FUNCTIONS, short_clauses::column_name},
@@ -181,6 +182,10 @@ impl Binder<'_> {
         let is_as_written = self.naming.is_as_written;
         (self.naming.is_on, self.naming.is_as_written) = (was_on, was_written || is_as_written);
         let mut value = value?;
+        if let Some(columns) = flattened(written, &value, scope)? {
+            let item = |(name, value)| Ok(Item::new(self.finish(value, written, scope)?, name, Source::Alias));
+            return columns.into_iter().map(item).collect();
+        }
         if let Expr::Unnest(rows) = &value
             && let DataType::Struct(fields) = rows.expr.get_type(scope.schema)?
         {

@@ -14,7 +14,9 @@ use datafusion::{
     },
     error::DataFusionError,
     functions::core::expr_fn::get_field,
-    logical_expr::{Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Projection, SubqueryAlias, sqlparser::ast},
+    logical_expr::{
+        Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Projection, SubqueryAlias, lit, sqlparser::ast,
+    },
 };
 
 use super::{
@@ -406,7 +408,31 @@ impl Binder<'_> {
         {
             return Ok(row);
         }
+        if let Some(member) = self.json_keys(parts, scope)? {
+            return Ok(member);
+        }
         if parts.len() > 4 { unsupported(format!("the name {}", parts.join("."))) } else { Err(scope.unknown(parts)) }
+    }
+
+    /// `doc.a.b` for a `JSON` column, as in DuckDB. It is tried last, so `doc` stays an outer table if there is one.
+    fn json_keys(&mut self, parts: &[String], scope: &Scope<'_>) -> Result<Option<Expr>> {
+        if self.is_postgresql() {
+            return Ok(None);
+        }
+        for (depth, level) in scope.levels().enumerate() {
+            for used in (1..parts.len().min(5)).rev() {
+                let found = level.column(&parts[..used], false)?;
+                let Some((column, _)) = found.filter(|(own, at)| *at == used && own.sql_type == SqlType::Json) else {
+                    continue;
+                };
+                self.since_v4("a key after a JSON column and a dot")?;
+                self.naming.is_as_written = true;
+                let mut values = vec![self.reference(column, &column.name, level, depth)?];
+                values.extend(parts[used..].iter().map(|key| lit(key.as_str())));
+                return Ok(Some(self.function("json_extract_path")?.call(values)));
+            }
+        }
+        Ok(None)
     }
 
     fn reference(&mut self, column: &ScopeColumn, name: &str, level: &Scope<'_>, depth: usize) -> Result<Expr> {

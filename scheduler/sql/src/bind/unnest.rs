@@ -1,21 +1,28 @@
 //! `unnest` in expressions. The lists of one level are unnested side by side.
-use ancho_core::{error::Error, tree::Tree};
+use ancho_core::{dialect::folded, error::Error, schema::item_of, tree::Tree};
 use ancho_semantics::workarounds::correlated::{has_subquery, outer_column, outer_references, subquery_of};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{Column, NullHandling, RecursionUnnestOption, UnnestOptions, tree_node::TreeNodeRecursion},
-    logical_expr::{Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, cast, expr::Unnest},
+    functions::core::expr_fn::get_field,
+    logical_expr::{
+        Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, cast,
+        expr::Unnest,
+        sqlparser::ast::{self, FunctionArg, FunctionArgExpr},
+    },
 };
 
 use super::{
     Binder,
+    calls::arguments_of,
     error::{Result, unsupported},
-    expr::{has, is_unnest},
+    expr::{has, is_unnest, unnested},
     scope::{Scope, project},
     select::rebase,
 };
+use crate::syntax::{function_name, plain};
 
-pub(super) fn check_unnested(value: &Expr, scope: &Scope<'_>) -> Result<()> {
+fn check_unnested(value: &Expr, scope: &Scope<'_>) -> Result<()> {
     use DataType::{FixedSizeList, LargeList, LargeListView, List, ListView, Null, Struct};
     match value.get_type(scope.schema)? {
         List(_) | LargeList(_) | FixedSizeList(..) | ListView(_) | LargeListView(_) | Struct(_) => Ok(()),
@@ -33,7 +40,66 @@ fn list_of(mut call: &Expr) -> (&Expr, usize) {
     (call, depth)
 }
 
+/// How many levels of lists and structs a call takes apart, if `recursive` or `max_depth` says so, as in DuckDB.
+fn stated_depth(call: &ast::Function) -> Result<Option<usize>> {
+    let (mut recursive, mut most) = (None, None);
+    for option in arguments_of(call).iter().skip(1) {
+        let FunctionArg::Named { name, arg: FunctionArgExpr::Expr(ast::Expr::Value(value)), .. } = option else {
+            return Err(Error::invalid(format!("{} takes one list", call.name)).into());
+        };
+        match (folded(name).as_str(), &value.value) {
+            ("recursive", ast::Value::Boolean(is_recursive)) => recursive = is_recursive.then_some(usize::MAX),
+            ("max_depth", ast::Value::Number(digits, _)) if digits.parse::<usize>().is_ok_and(|depth| depth > 0) => {
+                most = digits.parse().ok();
+            }
+            _ => {
+                let options = "`recursive := true` and `max_depth := n`, from 1";
+                return Err(Error::invalid(format!("the options of {} are {options}", call.name)).into());
+            }
+        }
+    }
+    Ok(most.or(recursive))
+}
+
+/// The columns, with their names, that a select item with a stated depth makes of its struct. `None` for other items.
+pub(super) fn flattened(written: &ast::Expr, value: &Expr, scope: &Scope<'_>) -> Result<Option<Vec<(String, Expr)>>> {
+    fn add(name: String, value: Expr, own: &DataType, depth: usize, columns: &mut Vec<(String, Expr)>) {
+        let (DataType::Struct(fields), 1..) = (own, depth) else { return columns.push((name, value)) };
+        for field in fields {
+            add(field.name().clone(), get_field(value.clone(), field.name()), field.data_type(), depth - 1, columns);
+        }
+    }
+    let (ast::Expr::Function(call), Expr::Unnest(rows)) = (unnested(written), value) else { return Ok(None) };
+    if !function_name(call).is_some_and(|name| name.starts_with("unnest")) {
+        return Ok(None);
+    }
+    let own @ DataType::Struct(_) = rows.expr.get_type(scope.schema)? else { return Ok(None) };
+    let Some(depth) = stated_depth(call)? else { return Ok(None) };
+    let (whole, mut columns) = (rows.expr.clone().unalias_nested().data, Vec::new());
+    let left = depth.saturating_sub(list_of(&whole).1).max(1);
+    add(String::new(), whole, &own, left, &mut columns);
+    Ok(Some(columns))
+}
+
 impl Binder<'_> {
+    /// A call with a depth is one for each level of lists, and one more for a struct in them.
+    pub(super) fn unnest_call(&mut self, name: &str, call: &ast::Function, scope: &Scope<'_>) -> Result<Expr> {
+        let Some(list) = arguments_of(call).first().and_then(plain) else {
+            return Err(Error::invalid(format!("{name} takes one list")).into());
+        };
+        let (depth, mut value) = (stated_depth(call)?.unwrap_or(1), self.expr(list, scope)?);
+        check_unnested(&value, scope)?;
+        let mut own = value.get_type(scope.schema)?;
+        for _ in 0..depth {
+            value = Expr::Unnest(Unnest { expr: Box::new(value), outer: name == "unnest_outer" });
+            match item_of(&own).map(|item| item.data_type().clone()) {
+                Some(item) if item_of(&item).is_some() || matches!(item, DataType::Struct(_)) => own = item,
+                _ => break,
+            }
+        }
+        Ok(self.with_registered_type(value, scope.schema))
+    }
+
     /// Numbers the rows that the select list makes of one row, if it unnests one level of lists that can be computed twice.
     pub(super) fn position_in_lists(&self, scope: &Scope<'_>) -> Result<Option<Expr>> {
         let (mut calls, mut lengths) = (Vec::new(), Vec::new());

@@ -5,9 +5,10 @@ use ancho_common::{
     source::remote::{Remote, mapping},
     spec::DatasetSpec,
     table_options::UnsupportedTypeAction,
+    text_types::MarkedType,
 };
 use ancho_sources::table::UnsupportedColumn;
-use arrow::datatypes::Schema;
+use arrow::datatypes::{Field, Schema};
 
 /// Checks `columns` and `unsupported_value_action` against the columns that the connector reads.
 pub(super) fn check_mapping(spec: &DatasetSpec, remote: &Remote, own: &Schema) -> Result<()> {
@@ -97,7 +98,9 @@ pub(crate) fn mismatch(table: &Schema, rows: &Schema) -> Option<String> {
             return Some(format!("column {name} is missing from the source"));
         };
         if column.as_ref().clone().with_nullable(value.is_nullable()) != **value {
-            let (mut stored, mut needed) = (type_name(column.data_type()), type_name(value.data_type()));
+            let sql =
+                |own: &Field| MarkedType::of(own).map_or_else(|| type_name(own.data_type()), |own| own.to_string());
+            let (mut stored, mut needed) = (sql(column), sql(value));
             if stored == needed {
                 // They differ in what SQL does not name, such as the zone.
                 (stored, needed) = (column.data_type().to_string(), value.data_type().to_string());
@@ -116,7 +119,7 @@ pub(crate) fn mismatch(table: &Schema, rows: &Schema) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use arrow::datatypes::{DataType, Field};
+    use arrow::datatypes::DataType;
 
     use super::*;
 

@@ -4,15 +4,16 @@ use std::sync::Arc;
 use ancho_common::{
     error::{ErrorKind, Result},
     plan::file_scan::{FileScanExec, ScanFile},
+    release::ClusterVersion,
     spec::{DatasetSpec, SourceSpec},
     table_options::UnsupportedTypeAction,
 };
 use ancho_connectors::{
     Columns,
-    file::{Listing, with_unsupported_types},
+    file::{Listing, with_plain_strings, with_unsupported_types},
 };
 use ancho_control::state::Table;
-use ancho_planner::catalog::definition::with_storable_types;
+use ancho_planner::{catalog::definition::with_storable_types, distribute::topology::Topology};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{catalog::TableProvider, execution::SessionState};
 
@@ -41,6 +42,10 @@ pub(super) async fn open_files(
         }
         (opened, _) => opened?,
     };
+    // A scheduler of an earlier release would take a `JSON` or `UUID` column for a change of the source.
+    let topology = session.config().get_extension::<Topology>();
+    let is_mixed = topology.is_some_and(|topology| topology.state.require(ClusterVersion::V4, "JSON").is_err());
+    let files = if is_mixed { with_plain_strings(files, "the cluster is below version 4") } else { files };
     match UnsupportedTypeAction::of(&spec.acceleration.params) {
         UnsupportedTypeAction::Error => Ok(files),
         action => with_unsupported_types(files, |schema| with_storable_types(schema, action)),

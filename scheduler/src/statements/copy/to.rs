@@ -1,14 +1,20 @@
 //! Rows of a table or a query into one file, or into the files of a directory.
+use std::sync::Arc;
+
 use ancho_common::{
     error::{Error, Result},
     object_stores::NewFile,
     plan::file_write::{Style, write_file},
     spec::source::{Compression, ReadOptions, SourceSpec, data_format::Format},
+    text_types::TextType,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::attempt::Attempt;
-use ancho_sql::{parse::parse_query, passes::of_query};
-use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
+use ancho_sql::{logical::text_types::of_columns, parse::parse_query, passes::of_query};
+use arrow::{
+    datatypes::{Field, Schema, SchemaRef},
+    record_batch::RecordBatch,
+};
 use datafusion::logical_expr::{
     LogicalPlan,
     sqlparser::ast::{Expr, Query, SelectItem, SetExpr},
@@ -76,7 +82,7 @@ impl StatementContext {
         format: Format,
     ) -> Result<(LogicalPlan, SchemaRef)> {
         let plan = attempt.logical(of_query(Box::new(query.clone()))?, parameters).await?;
-        let schema = attempt.announced(&plan)?;
+        let schema = with_text_types(attempt.announced(&plan)?.as_ref(), &plan);
         if format != Format::Parquet {
             return Ok((plan, schema));
         }
@@ -86,6 +92,20 @@ impl StatementContext {
         }
         Ok((plan, portable))
     }
+}
+
+/// Marks exactly the `JSON` and `UUID` columns of the plan. A function sets no mark, and a cast to text leaves one.
+fn with_text_types(schema: &Schema, plan: &LogicalPlan) -> SchemaRef {
+    let mut traced = of_columns(plan).into_iter();
+    let fields = schema.fields().iter().map(|field| {
+        let plain = || Field::new(field.name(), field.data_type().clone(), field.is_nullable());
+        match (traced.next().flatten(), TextType::of(field)) {
+            (Some(text_type), _) => text_type.mark(Field::clone(field)),
+            (None, Some(_)) => plain(),
+            (None, None) => Field::clone(field),
+        }
+    });
+    Arc::new(Schema::new_with_metadata(fields.collect::<Vec<_>>(), schema.metadata().clone()))
 }
 
 /// Refuses the options that have no effect on writing these files.
@@ -113,9 +133,14 @@ fn write_options(target: &SourceSpec) -> Result<ReadOptions> {
         ("csv_date_format (date_format)", options.text.date_format.is_some()),
         ("csv_timestamp_format (timestamp_format)", options.text.timestamp_format.is_some()),
         ("csv_decimal_separator (decimal_separator)", options.text.decimal_comma.is_some()),
+        ("json_path", options.json_path().is_some()),
+        ("json_column", options.json_column().is_some()),
     ];
     if let Some((name, _)) = for_reading.iter().find(|(_, given)| *given) {
         return Err(Error::invalid(format!("{name} is an option for reading files; remove it from COPY TO")));
+    }
+    if options.is_geojson() {
+        return Err(Error::unsupported("writing GeoJSON is not supported; use the format jsonl, parquet or csv"));
     }
     let is_utf8 = |label: &str| ["utf-8", "utf8"].iter().any(|utf8| label.eq_ignore_ascii_case(utf8));
     if !options.encoding.as_deref().is_none_or(is_utf8) {

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 use super::Compression;
 use crate::runtime::release::ClusterVersion;
 
+/// A value of `file_format`: JSON whose rows are features.
+pub(super) const GEOJSON: &str = "geojson";
+
 /// The format of a data file. TSV is CSV with a tab as its delimiter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -24,10 +27,11 @@ pub enum Format {
 }
 
 impl Format {
-    /// By the extension, in any case, also before that of a compression.
+    /// By the extension, in any case, also before that of a compression. Not for `GeoJSON`: released versions pass over
+    /// it beside other files, and take its URL for an API.
     #[must_use]
     pub fn of_path(path: &str) -> Option<Self> {
-        format_name(path).and_then(Self::named)
+        format_name(path).filter(|name| *name != GEOJSON).and_then(Self::named)
     }
 
     /// By a value of `file_format`.
@@ -35,7 +39,7 @@ impl Format {
         match name {
             "parquet" => Some(Self::Parquet),
             "csv" | "tsv" => Some(Self::Csv),
-            "jsonl" | "json" | "ndjson" => Some(Self::Jsonl),
+            "jsonl" | "json" | "ndjson" | GEOJSON => Some(Self::Jsonl),
             "vortex" => Some(Self::Vortex),
             _ => None,
         }
@@ -73,6 +77,7 @@ pub(super) fn format_name(path: &str) -> Option<&'static str> {
         "csv" => Some("csv"),
         "tsv" => Some("tsv"),
         "jsonl" | "json" | "ndjson" => Some("jsonl"),
+        GEOJSON | "geojsonl" => Some(GEOJSON),
         "vortex" => Some("vortex"),
         _ => None,
     }

@@ -7,8 +7,11 @@ use serde_norway::Value;
 
 use super::{
     FileFormat, Location,
-    data_format::{Format, format_name},
-    options::{AUTO_HEADER, Compression, CsvDialect, NULL_PADDING, ReadOptions, SKIP_AFTER_HEADER, SKIP_FOOTER},
+    data_format::{Format, GEOJSON, format_name},
+    json_path::{JSON_PATH, JsonPath},
+    options::{
+        AUTO_HEADER, Compression, CsvDialect, JSON_COLUMN, NULL_PADDING, ReadOptions, SKIP_AFTER_HEADER, SKIP_FOOTER,
+    },
 };
 use crate::{
     table::fields::{Fields, KeyPath, Problems, scalar},
@@ -16,7 +19,7 @@ use crate::{
 };
 
 /// The values of `file_format`.
-const FORMATS: &[&str] = &["parquet", "csv", "tsv", "jsonl", "json", "ndjson", "vortex", "snapshot"];
+const FORMATS: &[&str] = &["parquet", "csv", "tsv", "jsonl", "json", "ndjson", GEOJSON, "vortex", "snapshot"];
 
 /// Longest value of an option, in bytes.
 const MAX_VALUE: usize = 256;
@@ -25,10 +28,9 @@ const MAX_VALUE: usize = 256;
 const MAX_NULLS: usize = 32;
 
 /// Keys, what they are for, and the formats that take them.
-const SCOPES: [(&[&str], &str, &[Format]); 4] = [
+const SCOPES: [(&[&str], &str, &[Format]); 6] = [
     (
         &[
-            "csv_has_header",
             "csv_delimiter",
             "csv_quote",
             "csv_escape",
@@ -45,7 +47,9 @@ const SCOPES: [(&[&str], &str, &[Format]); 4] = [
         "CSV",
         &[Format::Csv],
     ),
+    (&["csv_has_header"], "CSV", &[Format::Csv, Format::Jsonl]),
     (&["tsv_has_header"], "TSV", &[Format::Csv]),
+    (&[JSON_PATH, JSON_COLUMN], "JSON", &[Format::Jsonl]),
     (
         &["file_compression_type", "csv_encoding", "csv_date_format", "csv_timestamp_format"],
         "CSV and JSON Lines",
@@ -79,12 +83,20 @@ pub(super) fn read_format(
         text.parse::<usize>().map_err(|_| "write a number of rows, 0 or more")
     });
     options.set_newer(SKIP_AFTER_HEADER, below_header.unwrap_or(0));
+    let json_path = checked(params, JSON_PATH, problems, |text| JsonPath::parse(text).map(|path| path.to_string()));
+    let json_column = checked(params, JSON_COLUMN, problems, |name| {
+        Some(name.to_owned()).filter(|name| !name.is_empty()).ok_or("write the name of a column")
+    });
+    let is_json = json_path.is_some() || json_column.is_some();
+    options.set_newer_text(JSON_PATH, json_path);
+    options.set_newer_text(JSON_COLUMN, json_column);
     let tsv_has_header = params.boolean("tsv_has_header", problems);
     let stated = params.get("file_format").is_some();
     let name = if stated {
         params.one_of("file_format", FORMATS, problems)?
     } else {
         let inferred = format_name(from?.path()).or_else(|| format_name(options.extension.as_deref()?));
+        let inferred = inferred.or(is_json.then_some("json"));
         if inferred.is_none() {
             let advice = match from?.path().to_ascii_lowercase().rsplit('.').next() {
                 Some("xlsx" | "xlsm") => {
@@ -102,6 +114,7 @@ pub(super) fn read_format(
     refuse_inapplicable(params, format, problems);
     let Some(format) = format else { return Some(FileFormat::Snapshot) };
     options.set_format(format);
+    options.set_newer(GEOJSON, (name == GEOJSON).into());
     options.set_newer(AUTO_HEADER, (format == Format::Csv && detects_header(params)).into());
     if name == "tsv" {
         let delimiter = *options.csv.delimiter.get_or_insert(b'\t');

@@ -8,6 +8,8 @@ pub mod data_format;
 mod format;
 mod format_params;
 mod http_file;
+#[doc(hidden)]
+pub mod json_path;
 mod location;
 mod options;
 pub(crate) mod prefix;

@@ -1,7 +1,11 @@
 //! The options by which files are read.
 use serde::{Deserialize, Serialize};
 
-use super::{compat::Format, data_format};
+use super::{
+    compat::Format,
+    data_format::{self, GEOJSON},
+    json_path::{JSON_PATH, JsonPath},
+};
 use crate::values::convert::TextRules;
 
 /// The compression of a whole text file.
@@ -71,6 +75,7 @@ pub(super) const AUTO_HEADER: &str = "csv_has_header";
 pub(super) const NULL_PADDING: &str = "csv_null_padding";
 pub(super) const SKIP_FOOTER: &str = "csv_skip_footer";
 pub(super) const SKIP_AFTER_HEADER: &str = "csv_skip_after_header";
+pub(super) const JSON_COLUMN: &str = "json_column";
 const SHEET: &str = "sheet";
 const ALL_STRINGS: &str = "all_varchar";
 const FORMAT_ENTRY: &str = "file_format=";
@@ -142,6 +147,33 @@ impl ReadOptions {
         self.csv.null = Some(first.clone());
     }
 
+    /// `json_path`
+    #[doc(hidden)]
+    #[must_use]
+    pub fn json_path(&self) -> Option<JsonPath> {
+        JsonPath::parse(self.newer_text(JSON_PATH)?).ok()
+    }
+
+    /// `json_column`: the name of the only column, which has each row as JSON.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn json_column(&self) -> Option<&str> {
+        self.newer_text(JSON_COLUMN)
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_geojson(&self) -> bool {
+        self.newer(GEOJSON) > 0
+    }
+
+    /// Whether an option says where or what the rows of JSON are.
+    pub(super) fn shapes_json(&self) -> bool {
+        self.is_geojson()
+            || [JSON_PATH, JSON_COLUMN].iter().any(|key| self.newer_text(key).is_some())
+            || (self.format() == data_format::Format::Jsonl && !self.csv.has_header)
+    }
+
     /// The text is a workbook's sheet, whose rows count as one line each, whatever line breaks their cells have.
     #[doc(hidden)]
     #[must_use]
@@ -186,8 +218,16 @@ impl ReadOptions {
         }
     }
 
+    pub(super) fn set_newer_text(&mut self, key: &str, value: Option<String>) {
+        self.column_types.extend(value.map(|value| (String::new(), format!("{key}={value}"))));
+    }
+
     fn newer(&self, key: &str) -> usize {
-        self.entries().find_map(|entry| entry.strip_prefix(key)?.strip_prefix('=')?.parse().ok()).unwrap_or(0)
+        self.newer_text(key).and_then(|value| value.parse().ok()).unwrap_or(0)
+    }
+
+    fn newer_text(&self, key: &str) -> Option<&str> {
+        self.entries().find_map(|entry| entry.strip_prefix(key)?.strip_prefix('='))
     }
 
     fn entries(&self) -> impl Iterator<Item = &str> {

@@ -16,6 +16,7 @@ impl SourceSpec {
             FileFormat::Files(options) if options.more_nulls().next().is_some() || options.rows_after_header() > 0 => {
                 ClusterVersion::V4
             }
+            FileFormat::Files(options) if options.shapes_json() => ClusterVersion::V4,
             FileFormat::Files(options) if options.has_newer() => options.format().since().max(ClusterVersion::V3),
             _ => ClusterVersion::V1,
         };
@@ -47,7 +48,7 @@ mod tests {
     #[test]
     fn version_1_stores_what_the_first_release_accepted() {
         let (v1, v2) = (ClusterVersion::V1, ClusterVersion::V2);
-        let cases: [(&str, &[(&str, &str)], ClusterVersion); 10] = [
+        let cases: [(&str, &[(&str, &str)], ClusterVersion); 12] = [
             ("file:///a.parquet", &[], v1),
             ("s3://b/a.csv.gz", &[("csv_delimiter", ";"), ("csv_has_header", "false")], v1),
             ("file:///a.csv", &[("csv_delimiter", ",")], v1),
@@ -56,6 +57,8 @@ mod tests {
             ("file:///a.csv", &[(SourceSpec::NULL_ITEM, "NA"), (SourceSpec::NULL_ITEM, "-")], ClusterVersion::V4),
             ("file:///a.csv", &[("csv_skip_after_header", "1")], ClusterVersion::V4),
             ("file:///a.jsonl", &[], v2),
+            ("file:///a.json", &[("json_path", "data")], ClusterVersion::V4),
+            ("file:///a.geojson", &[], ClusterVersion::V4),
             ("file:///a.vortex", &[], v2),
             ("gs://b/a.parquet", &[], v2),
         ];

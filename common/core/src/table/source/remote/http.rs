@@ -23,7 +23,11 @@ use crate::{
         duration,
         error::{Error, Result},
     },
-    table::source::{Secret, data_format::Format},
+    table::source::{
+        Secret,
+        data_format::Format,
+        json_path::{JSON_PATH, JsonPath},
+    },
 };
 
 /// The parameters of the client.
@@ -116,6 +120,9 @@ impl Options {
         if options.password.is_some() && options.username.is_none() {
             refuse("http_password", "it needs `http_username`, or a user name in the URL".to_owned());
         }
+        if options.is_text && json_path(remote).is_some() {
+            refuse(JSON_PATH, "with `file_format: text` a response is one row: remove one of them".to_owned());
+        }
         if options.username.is_some() && options.headers.has("authorization") {
             refuse("http_headers", "give an Authorization header or a user name, not both".to_owned());
         }
@@ -190,7 +197,8 @@ impl Options {
             "health_probe" => self.health_probe = Some(requests::decoded_path(text).map(|_| text.to_owned())?),
             "file_format" if ["auto", "json", "text"].contains(&text) => self.is_text = text == "text",
             "file_format" => return Err("with request filters, write `json` or `text`".to_owned()),
-            // `Pagination` reads these, since the fields of this struct are released.
+            // `json_path` and `Pagination` read these, since the fields of this struct are released.
+            JSON_PATH => JsonPath::parse(text).map(drop)?,
             PAGINATION if text == "auto" => {}
             PAGINATION => switch(text).map(drop)?,
             MAX_PAGES => number(text, 1..=100_000).map(drop)?,
@@ -205,6 +213,13 @@ impl Options {
 #[must_use]
 pub fn problems(remote: &Remote) -> Vec<Problem> {
     Options::read(remote).err().unwrap_or_default()
+}
+
+/// Where the responses of an API have their rows.
+#[doc(hidden)]
+#[must_use]
+pub fn json_path(remote: &Remote) -> Option<JsonPath> {
+    JsonPath::parse(&as_written(remote.params.get(JSON_PATH)?)).ok()
 }
 
 /// The path of the URL, if the source is a file and not an API.

@@ -101,7 +101,10 @@ impl RemoteKind {
                 modes: &["full", "caching", "disabled"],
                 is_database: false,
                 problems: http::problems,
-                since: |remote, _| v3_if(Pagination::of(remote) != Pagination::Unstated),
+                since: |remote, _| match http::json_path(remote) {
+                    Some(_) => ClusterVersion::V4,
+                    None => v3_if(Pagination::of(remote) != Pagination::Unstated),
+                },
                 is_ignored: |_| false,
                 local_paths: |remote| http::Options::of(remote)?.root_certificate.iter().map(Secret::resolve).collect(),
             },
