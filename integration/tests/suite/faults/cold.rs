@@ -23,14 +23,14 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const DOWNLOADS: &str = r#"cayenne_cold_transfer_bytes_total{direction="download"}"#;
 
 /// A store behind a proxy, and a cluster that reaches nothing else.
-struct Lake {
+pub(super) struct Lake {
     server: S3Server,
     proxy: StoreProxy,
-    cluster: Processes,
+    pub(super) cluster: Processes,
 }
 
 impl Lake {
-    async fn start(builder: ProcessBuilder) -> Result<Self> {
+    pub(super) async fn start(builder: ProcessBuilder) -> Result<Self> {
         let server = S3Server::start().await?;
         let proxy = StoreProxy::start(&server.address()).await?;
         let builder = builder.s3(&server, &server.endpoint()).env("LAKE_SECRET", S3Server::SECRET);
@@ -50,12 +50,12 @@ impl Lake {
         ]
     }
 
-    fn options(&self, local_bytes: u64) -> String {
+    pub(super) fn options(&self, local_bytes: u64) -> String {
         let options = self.params(local_bytes).into_iter();
         options.map(|(name, value)| format!("cayenne_datalake_{name} = '{value}'")).collect::<Vec<_>>().join(", ")
     }
 
-    async fn objects(&self) -> Result<Vec<String>> {
+    pub(super) async fn objects(&self) -> Result<Vec<String>> {
         let keys = self.server.keys("cold").await?;
         Ok(keys.into_iter().filter(|key| key.ends_with(".vortex")).collect())
     }

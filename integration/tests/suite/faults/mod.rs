@@ -8,6 +8,7 @@ mod histories;
 mod index_joins;
 mod journals;
 pub(crate) mod ledger;
+mod migrations;
 mod model;
 mod replicas;
 pub(crate) mod row_order;
