@@ -29,6 +29,8 @@ pub struct PathColumn {
     pub keys: Vec<String>,
     /// The last of equal keys counts, and objects and arrays keep their spaces.
     pub is_postgresql: bool,
+    /// As PostgreSQL's `#>>` does, it passes over equal keys under which the rest of the path is missing.
+    pub is_whole_path: bool,
     pub part: Part,
 }
 
@@ -36,7 +38,8 @@ impl PathColumn {
     /// Named like `__ancho_path1:"doc"."user"."id":Int64`. The number keeps the columns of a plan apart.
     #[must_use]
     pub fn field(&self, number: usize) -> Field {
-        let mut name = format!("{PREFIX}{number}{}:", if self.is_postgresql { "_pg" } else { "" });
+        let whole = if self.is_whole_path { "_whole" } else { "" };
+        let mut name = format!("{PREFIX}{number}{whole}{}:", if self.is_postgresql { "_pg" } else { "" });
         let quoted = std::iter::once(&self.column).chain(&self.keys).map(|key| key.replace('"', "\"\""));
         // Writing to a string cannot fail.
         let _ = write!(name, "\"{}\"", quoted.collect::<Vec<_>>().join("\".\""));
@@ -67,7 +70,7 @@ impl PathColumn {
             (None, None) => Part::Text,
         };
         let column = (keys.len() > 1).then(|| keys.remove(0))?;
-        Some(Self { column, keys, is_postgresql: head.ends_with("_pg"), part })
+        Some(Self { column, keys, is_postgresql: head.ends_with("_pg"), is_whole_path: head.contains("_whole"), part })
     }
 }
 
@@ -98,7 +101,13 @@ mod tests {
     fn a_name_says_all_about_its_column() {
         let keys = ["", "\"", "a\".\"b", ":not Int64", "\"\"."].map(str::to_owned).to_vec();
         for part in [Part::Text, Part::Value(DataType::Decimal256(76, 20)), Part::Rest(DataType::Int32)] {
-            let path = PathColumn { column: "d:\"".to_owned(), keys: keys.clone(), is_postgresql: true, part };
+            let path = PathColumn {
+                column: "d:\"".to_owned(),
+                keys: keys.clone(),
+                is_postgresql: true,
+                is_whole_path: true,
+                part,
+            };
             assert_eq!(PathColumn::of(path.field(12).name()), Some(path));
         }
     }

@@ -9,8 +9,22 @@ use crate::functions::json::{space, string};
 pub fn text_at<'a>(json: &'a str, keys: &[String], is_postgresql: bool) -> Option<Cow<'a, str>> {
     let mut at = space(json.as_bytes(), 0);
     for key in keys {
-        at = member(json, at, key, is_postgresql)?;
+        at = member(json, at, key, is_postgresql, Some)?;
     }
+    value_text(json, at, is_postgresql)
+}
+
+/// The same for PostgreSQL's `#>>`, which takes the last of equal keys under which the rest of the path is found.
+pub fn text_at_whole_path<'a>(json: &'a str, keys: &[String]) -> Option<Cow<'a, str>> {
+    // It recurses only as deep as the document is, which the type limits.
+    fn search(json: &str, at: usize, keys: &[String]) -> Option<usize> {
+        let Some((key, rest)) = keys.split_first() else { return Some(at) };
+        member(json, at, key, true, |value| search(json, value, rest))
+    }
+    value_text(json, search(json, space(json.as_bytes(), 0), keys)?, true)
+}
+
+fn value_text(json: &str, at: usize, is_postgresql: bool) -> Option<Cow<'_, str>> {
     let value = json.get(at..skip(json.as_bytes(), at)?)?;
     match value.as_bytes().first()? {
         b'{' | b'[' if is_postgresql => Some(Cow::Borrowed(value)),
@@ -29,8 +43,14 @@ pub(super) fn scalar_text(value: &str) -> Option<Cow<'_, str>> {
     }
 }
 
-/// Where the value of a key begins, in the object at `start`.
-fn member(json: &str, start: usize, wanted: &str, takes_last: bool) -> Option<usize> {
+/// What `follow` finds from the place where the value of a key begins, in the object at `start`.
+fn member(
+    json: &str,
+    start: usize,
+    wanted: &str,
+    takes_last: bool,
+    follow: impl Fn(usize) -> Option<usize>,
+) -> Option<usize> {
     let text = json.as_bytes();
     (*text.get(start)? == b'{').then_some(())?;
     let (mut at, mut found) = (space(text, start + 1), None);
@@ -38,7 +58,7 @@ fn member(json: &str, start: usize, wanted: &str, takes_last: bool) -> Option<us
         let (end, is_escaped) = string(text, at)?;
         let (key, value) = (json.get(at + 1..end - 1)?, after_colon(text, end)?);
         if if is_escaped { unescaped(key) == wanted } else { key == wanted } {
-            found = Some(value);
+            found = follow(value).or(found);
             if !takes_last {
                 break;
             }

@@ -132,7 +132,10 @@ fn a_stored_partition_gives_its_paths() {
         ];
         let field = |(number, (keys, part)): (usize, (&str, Part))| {
             let keys = keys.split('.').map(str::to_owned).collect();
-            Arc::new(PathColumn { column: "doc".to_owned(), keys, is_postgresql: true, part }.field(number))
+            Arc::new(
+                PathColumn { column: "doc".to_owned(), keys, is_postgresql: true, is_whole_path: false, part }
+                    .field(number),
+            )
         };
         let fields: Vec<_> = paths.into_iter().enumerate().map(field).collect();
         let pin = Partition::open(dir.path(), PartitionOptions::default())?.pin(None)?.with_json_paths(&fields);

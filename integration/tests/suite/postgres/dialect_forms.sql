@@ -5,6 +5,7 @@ INSERT INTO docs VALUES (2, '{"n":9.0}', '[1, "x"]', 'abc', '0.3 years', '2020-1
 SELECT *, j -> 'aa', j ->> 'aa', j #> '{aa,0}', j['aa'][0], w -> 'a', w ->> 1, w -> '1', w #>> ARRAY['a'], j::json, w::jsonb, j::text FROM docs ORDER BY k
 SELECT row_to_json(docs), to_jsonb(docs), json_build_object('k', k, 2, ARRAY[j], 'w', w), jsonb_build_object('kk', c, 'w', w), json_build_array(true, NULL, ts::timestamptz) FROM docs ORDER BY k
 SELECT to_json('Infinity'::float8), to_json(5::float8), to_json('a'::bytea), to_json(INTERVAL '1 day'), row_to_json(ROW(1, 'a')), json_build_object(), '{"$":1}'::json ->> '$', json_strip_nulls('{"bb": 1, "a": null, "c": [null]}'), json_array_length('[]'), jsonb_extract_path('{"a":[1,2]}', 'a')
+SELECT w #>> '{a,b}', w -> 'a' ->> 'b', json_extract_path(w, 'a', 'c'), w #> '{a,0}' FROM (VALUES ('{"a":{"b":1,"c":2},"a":{"c":null},"a":[3]}'::json)) v(w)
 SELECT json_array_length('{}')
 SELECT json_agg(k), json_agg(q), jsonb_agg(q), json_agg(w), json_agg(ARRAY[k]), json_object_agg(k, w), jsonb_object_agg(k, w) FROM (SELECT k, w FROM docs ORDER BY j -> 'n') q
 SELECT *, value || '[1]', value -> 0, value = '[1.0,2]' FROM jsonb_each('{"bb":[1,2],"c":{"d":1}}') ORDER BY value

@@ -11,6 +11,8 @@ pub struct ConstantPath<'a> {
     pub document: &'a Expr,
     pub keys: Vec<String>,
     pub is_postgresql: bool,
+    /// Several keys are one operand of PostgreSQL's `#>`, which differs from a chain of `->` where keys repeat.
+    pub is_whole_path: bool,
     /// It ends as `->>` does, and not as `->`.
     pub is_text: bool,
 }
@@ -21,13 +23,21 @@ impl<'a> ConstantPath<'a> {
     pub fn of(expr: &'a Expr) -> Option<Self> {
         let mut path = Self::of_call(expr)?;
         while let Some(mut inner) = Self::of_call(path.document) {
-            if inner.is_text || inner.is_postgresql != path.is_postgresql {
+            if !inner.continues_with(&path.keys, path.is_postgresql, path.is_whole_path) {
                 break;
             }
             inner.keys.append(&mut path.keys);
+            path.is_whole_path |= inner.is_whole_path;
             (path.document, path.keys) = (inner.document, inner.keys);
         }
         Some(path)
+    }
+
+    /// Whether it forms one path with these further keys.
+    #[must_use]
+    pub fn continues_with(&self, keys: &[String], is_postgresql: bool, is_whole_path: bool) -> bool {
+        let are_alike = keys.is_empty() || !(self.is_whole_path || is_whole_path);
+        !self.is_text && self.is_postgresql == is_postgresql && are_alike
     }
 
     fn of_call(expr: &'a Expr) -> Option<Self> {
@@ -46,9 +56,10 @@ impl<'a> ConstantPath<'a> {
             _ => return None,
         };
         // A step that also fits an array is left to the call.
+        let is_whole_path = name == "ancho_pg_json_at" && steps.len() > 1;
         let keys = steps.into_iter().map(|step| step.key.filter(|_| step.index.is_none())).collect::<Option<_>>()?;
         let is_text = name.ends_with("_text") || name.ends_with("_string");
-        Some(Self { document, keys, is_postgresql: name.starts_with("ancho_pg_"), is_text })
+        Some(Self { document, keys, is_postgresql: name.starts_with("ancho_pg_"), is_whole_path, is_text })
     }
 }
 

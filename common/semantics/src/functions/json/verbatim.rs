@@ -39,16 +39,27 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 }
 
 fn child<'a>(json: &'a str, step: &Step) -> Result<Option<&'a str>> {
-    let first = path::find(json, slice::from_ref(step))?;
-    let Some(key) = step.key.as_deref().filter(|_| first.is_some() && json.trim_start().starts_with('{')) else {
-        return Ok(first);
+    let mut last = None;
+    each_child(json, step, &mut |value| last = Some(value))?;
+    Ok(last)
+}
+
+/// Visits the values at a step in their order. A repeated key has several.
+fn each_child<'a>(json: &'a str, step: &Step, visit: &mut dyn FnMut(&'a str)) -> Result<()> {
+    let Some(first) = path::find(json, slice::from_ref(step))? else { return Ok(()) };
+    let may_repeat = |key: &&str| {
+        let is_quoted = |(at, _): &(usize, &str)| json[..*at].ends_with('"') && json[at + key.len()..].starts_with('"');
+        json.trim_start().starts_with('{')
+            && (json.match_indices(*key).filter(is_quoted).nth(1).is_some() || json.contains('\\'))
     };
-    let mut quoted =
-        json.match_indices(key).filter(|(at, _)| json[..*at].ends_with('"') && json[at + key.len()..].starts_with('"'));
-    if quoted.nth(1).is_none() && !json.contains('\\') {
-        return Ok(first);
+    let Some(key) = step.key.as_deref().filter(may_repeat) else {
+        visit(first);
+        return Ok(());
+    };
+    for (_, value) in path::members(json)?.into_iter().filter(|(name, _)| **name == *key) {
+        visit(value.get());
     }
-    Ok(path::members(json)?.into_iter().rfind(|(name, _)| **name == *key).map(|(_, value)| value.get()))
+    Ok(())
 }
 
 fn children(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
@@ -63,13 +74,17 @@ fn children(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     })
 }
 
+/// The last value that the whole path leads to, even if a later member with one of its keys lacks the rest of it.
 fn at_path(row: Row<'_>) -> Result<Option<String>> {
-    let mut found = Some(row.text(0).trim());
+    let (mut found, mut below) = (vec![row.text(0).trim()], Vec::new());
     for key in row.texts(1) {
-        let Some((json, key)) = found.zip(key) else { return Ok(None) };
-        found = child(json, &Step::key_or_index(key))?;
+        let Some(step) = key.map(Step::key_or_index) else { return Ok(None) };
+        for json in found.drain(..) {
+            each_child(json, &step, &mut |value| below.push(value))?;
+        }
+        std::mem::swap(&mut found, &mut below);
     }
-    Ok(found.map(str::to_owned))
+    Ok(found.pop().map(str::to_owned))
 }
 
 fn as_texts(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
