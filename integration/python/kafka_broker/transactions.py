@@ -1,4 +1,4 @@
-"""`read_committed` (KIP-98), which the mock ignores. It serves one topic, and one partition in each request."""
+"""`read_committed` (KIP-98), which the mock ignores. It serves one topic, and one partition in each fetch."""
 
 import re
 import struct
@@ -25,9 +25,13 @@ class Transactions:
         return self.with_aborted(with_checksums(reply)) if api == FETCH_V16 else self.with_stable_offset(reply)
 
     def with_stable_offset(self, reply: bytes) -> bytes:
-        partition, end = struct.unpack(">i10xq7x", reply[-29:])
-        stable = min([end, *(offset for other, offset in self.open if other == partition)])
-        return reply[:-15] + struct.pack(">q", stable) + reply[-7:]
+        """The partitions come after the topic's name, in 27 bytes each."""
+        mended = bytearray(reply)
+        for at in range(7 + reply[6], len(reply) - 2, 27):
+            partition, end = struct.unpack_from(">i10xq", reply, at)
+            stable = min([end, *(offset for other, offset in self.open if other == partition)])
+            struct.pack_into(">q", mended, at + 14, stable)
+        return bytes(mended)
 
     def with_aborted(self, reply: bytes) -> bytes:
         """The mock returns one batch, after the preferred replica and the varint of its length."""
