@@ -29,7 +29,7 @@ pub(super) struct Broker(pub(super) Remote);
 
 impl Broker {
     async fn offsets(&self, count: usize, timestamp: i64) -> Result<Vec<Option<i64>>> {
-        let connection = Connection::to(&self.0).await?;
+        let connection = Connection::to(&self.0, None).await?;
         let offsets = connection.run(connection.client.offsets(connection.topic(), count, timestamp).boxed()).await;
         offsets.map_err(|error| error.context(&format!("topic {}", connection.topic())))
     }
@@ -40,13 +40,17 @@ impl Broker {
     }
 
     async fn describe(&self) -> Result<(Option<String>, usize)> {
-        let connection = Connection::to(&self.0).await?;
-        connection.run(connection.client.describe(connection.topic()).boxed()).await
+        let connection = Connection::to(&self.0, None).await?;
+        let (id, count) = connection.run(connection.client.describe(connection.topic()).boxed()).await?;
+        if !connection.is_to(id.as_deref()) {
+            connection.retire();
+        }
+        Ok((id, count))
     }
 
     /// The first values of a range, up to a share of the limits of a sample.
     async fn values(&self, range: Range, shares: usize) -> Result<Vec<Bytes>> {
-        let (mut values, mut bytes, mut reader) = (Vec::new(), 0, Reader::open(&self.0, range).await?);
+        let (mut values, mut bytes, mut reader) = (Vec::new(), 0, Reader::open(&self.0, None, range).await?);
         while let Some(records) = reader.next().await? {
             for value in records.into_iter().filter_map(|record| record.value) {
                 bytes += value.len();
@@ -62,7 +66,7 @@ impl Broker {
 
     /// The offset and the error of the first bad message of a range.
     async fn first_bad(&self, rows: &Rows, range: Range) -> Result<Option<(i64, Error)>> {
-        let mut reader = Reader::open(&self.0, range).await?;
+        let mut reader = Reader::open(&self.0, None, range).await?;
         while let Some(records) = reader.next().await? {
             for records in records.chunks(BATCH_ROWS) {
                 if let Err(bad) = rows.decode(records).boxed().await? {

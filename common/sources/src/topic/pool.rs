@@ -27,15 +27,18 @@ static OPEN: Mutex<Vec<Weak<Connection>>> = Mutex::new(Vec::new());
 pub(super) struct Connection {
     remote: Remote,
     runtime: tokio::runtime::Id,
+    /// The client fetches by this ID, also after the topic was created again.
+    topic_id: Option<String>,
     pub(super) client: Arc<Client>,
     idle: Mutex<Vec<(i32, Partition)>>,
     used: Mutex<Instant>,
 }
 
 impl Connection {
-    pub(super) async fn to(remote: &Remote) -> Result<Arc<Self>> {
+    /// With `topic_id`, it reads no other topic of the same name.
+    pub(super) async fn to(remote: &Remote, topic_id: Option<&str>) -> Result<Arc<Self>> {
         let runtime = network().ok_or_else(|| Error::internal("Kafka is read outside of a runtime"))?;
-        let is_same = |open: &Arc<Self>| open.runtime == runtime.id() && open.remote == *remote;
+        let is_same = |open: &Arc<Self>| open.runtime == runtime.id() && open.remote == *remote && open.is_to(topic_id);
         let found = OPEN.lock().iter().filter_map(Weak::upgrade).find(is_same);
         if let Some(open) = found {
             *open.used.lock() = Instant::now();
@@ -43,13 +46,26 @@ impl Connection {
         }
         let client = on_network(Client::connect(remote, FETCH_BYTES).boxed()).await?;
         on_network(client.partition_count(remote.target()).boxed()).await?;
+        let (found, _) = on_network(client.describe(remote.target()).boxed()).await?;
         let (idle, used) = (Mutex::default(), Mutex::new(Instant::now()));
-        let new = Arc::new(Self { remote: remote.clone(), runtime: runtime.id(), client, idle, used });
+        let new = Arc::new(Self { remote: remote.clone(), runtime: runtime.id(), topic_id: found, client, idle, used });
+        if !new.is_to(topic_id) {
+            return Err(Error::unavailable(format!("topic {} was created again while it was read", remote.target())));
+        }
         let mut open = OPEN.lock();
         open.retain(|other| other.strong_count() > 0);
         open.push(Arc::downgrade(&new));
         runtime.spawn(Arc::clone(&new).keep());
         Ok(new)
+    }
+
+    pub(super) fn is_to(&self, topic_id: Option<&str>) -> bool {
+        self.topic_id.as_deref().zip(topic_id).is_none_or(|(own, wanted)| own == wanted)
+    }
+
+    /// The next reader connects again, and so reads secrets and metadata again.
+    pub(super) fn retire(&self) {
+        OPEN.lock().retain(|open| !std::ptr::eq(open.as_ptr(), self));
     }
 
     async fn keep(self: Arc<Self>) {
@@ -65,11 +81,11 @@ impl Connection {
         self.remote.target()
     }
 
-    /// Runs calls of the client. After a failure, the next reader connects again, and so reads secrets and metadata again.
+    /// Runs calls of the client. A failure retires it.
     pub(super) async fn run<T>(&self, calls: impl Future<Output = Result<T>>) -> Result<T> {
         let result = on_network(calls).await;
         if result.is_err() {
-            OPEN.lock().retain(|open| !std::ptr::eq(open.as_ptr(), self));
+            self.retire();
         }
         result
     }
@@ -101,8 +117,8 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) async fn open(remote: &Remote, range: Range) -> Result<Self> {
-        let connection = Connection::to(remote).await?;
+    pub(super) async fn open(remote: &Remote, topic_id: Option<&str>, range: Range) -> Result<Self> {
+        let connection = Connection::to(remote, topic_id).await?;
         let partition = Some(connection.partition(range.partition).await?);
         Ok(Self { connection, number: range.partition, partition, next: range.from, end: range.to })
     }

@@ -48,7 +48,7 @@ pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch
         schema,
         batch_rows: batch_rows.clamp(1, BATCH_ROWS),
         rows: Rows::new(remote, &scan)?,
-        reader: Reader::open(remote, range).boxed().await?,
+        reader: Reader::open(remote, scan.topic_id.as_deref(), range).boxed().await?,
     };
     let fetches = stream::try_unfold(split, |split| split.next().boxed());
     Ok(fetches.map_ok(|batches| stream::iter(batches.into_iter().map(Ok::<_, Error>))).try_flatten().boxed())

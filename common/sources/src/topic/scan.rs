@@ -27,34 +27,36 @@ const MARK: &[u8] = b"topic";
 pub struct Scan {
     pub(super) schema: SchemaRef,
     pub(super) primary_key: Vec<String>,
-    pub(super) ranges: Vec<Range>,
+    pub(super) topic_id: Option<String>,
+    pub ranges: Vec<Range>,
 }
 
 impl Scan {
     /// With a primary key it also has tombstones, and the columns [`DELETED`] and [`SENT`].
     #[must_use]
-    pub fn new(stored: &Schema, primary_key: &[String], ranges: Vec<Range>) -> Self {
+    pub fn new(stored: &Schema, primary_key: &[String], topic_id: Option<String>, ranges: Vec<Range>) -> Self {
         let mut fields: Vec<Field> =
             stored.fields().iter().map(|field| field.as_ref().clone().with_nullable(true)).collect();
         if !primary_key.is_empty() {
             fields.extend([Field::new(DELETED, DataType::Boolean, true), Field::new(SENT, DataType::Int64, true)]);
         }
-        Self { schema: Arc::new(Schema::new(fields)), primary_key: primary_key.to_vec(), ranges }
+        Self { schema: Arc::new(Schema::new(fields)), primary_key: primary_key.to_vec(), topic_id, ranges }
     }
 
     /// The scan of one split. It has all columns, since the decoder must know which fields have one.
     pub(super) fn of_split(split: &Bytes) -> Result<Self> {
         let read = || {
             let (schema, rest) = declared::parts(&split.slice_ref(split.strip_prefix(MARK)?))?;
-            let (primary_key, range): (Vec<String>, Range) = serde_json::from_slice(&rest).ok()?;
-            Some(Self { schema, primary_key, ranges: vec![range] })
+            let (primary_key, topic_id, range): (Vec<String>, Option<String>, Range) =
+                serde_json::from_slice(&rest).ok()?;
+            Some(Self { schema, primary_key, topic_id, ranges: vec![range] })
         };
         read().ok_or_else(|| Error::internal("a split of a topic cannot be read"))
     }
 
     fn split(&self, range: Range) -> Result<Bytes> {
-        let own =
-            serde_json::to_vec(&(&self.primary_key, range)).map_err(|error| Error::internal(error.to_string()))?;
+        let own = serde_json::to_vec(&(&self.primary_key, &self.topic_id, range))
+            .map_err(|error| Error::internal(error.to_string()))?;
         Ok([MARK, &declared::split(&self.schema, &own)?[..]].concat().into())
     }
 
@@ -106,7 +108,7 @@ mod tests {
         let pieces = cut(&[range(0, 3, 13), range(1, 0, 1), range(2, 7, 7)], 4);
         assert_eq!(pieces, [range(0, 3, 7), range(1, 0, 1), range(0, 7, 11), range(0, 11, 13)]);
         let stored = Schema::new(vec![Field::new("id", DataType::Int64, false)]);
-        let scan = Scan::new(&stored, &["id".to_owned()], pieces);
+        let scan = Scan::new(&stored, &["id".to_owned()], None, pieces);
         let split = scan.split(range(1, 0, 1)).unwrap();
         assert!(declared::parts(&split).is_none());
         let read = Scan::of_split(&split).unwrap();

@@ -116,10 +116,14 @@ impl Batch<'_> {
         };
         // An executor's error has only a text, so this scheduler looks for the message itself.
         let table = loadable(&self.engine.node().state(), self.table)?;
-        let scan = Scan::new(&table.schema.0, &table.primary_key, ranges);
+        let scan = self.scan(&table, &ranges);
         let topic = topic::open(remote_of(self.spec)?)?;
         let Some((good, error)) = topic.before_bad_message(&scan).await? else { return Err(error) };
         Ok(Loaded { bad_message: Some(error), ..self.commit(&good).boxed().await? })
+    }
+
+    fn scan(&self, table: &Table, ranges: &[Range]) -> Scan {
+        Scan::new(&table.schema.0, &table.primary_key, self.position.topic_id.clone(), ranges.to_vec())
     }
 
     async fn commit(&self, ranges: &[Range]) -> Result<Loaded> {
@@ -133,7 +137,7 @@ impl Batch<'_> {
                 Mode::First(kind, progress) => {
                     progress.loading(None);
                     let attempt = attempt.reporting_to(progress);
-                    let rows = plan::first_rows(attempt.session(), self.spec, &table, ranges)?;
+                    let rows = plan::first_rows(attempt.session(), self.spec, &table, self.scan(&table, ranges))?;
                     let (writer, caller) = (self.engine.writer().with_positions(update(None)), Caller::default());
                     writer.write(&attempt, &state, &table, rows, *kind, &caller).boxed().await
                 }
@@ -160,12 +164,13 @@ impl Batch<'_> {
         if ranges.is_empty() {
             return Ok(0);
         }
+        let scan = self.scan(table, ranges);
         if table.primary_key.is_empty() {
-            let rows = plan::new_rows(attempt.session(), self.spec, table, ranges, &self.position.repeated(ranges))?;
+            let rows = plan::new_rows(attempt.session(), self.spec, table, scan, &self.position.repeated(ranges))?;
             return transaction.append(attempt, (state, table), rows).boxed().await;
         }
         // The changes pass through this scheduler, so that the owners delete by key and no query reads the table.
-        let changes = plan::changes(attempt.session(), self.spec, table, ranges)?.build()?;
+        let changes = plan::changes(attempt.session(), self.spec, table, scan)?.build()?;
         let (mut write, mut rows) = (transaction.write(state, table)?, 0);
         let mut batches = attempt.stream(changes).boxed().await?;
         while let Some(mut batch) = batches.try_next().await? {

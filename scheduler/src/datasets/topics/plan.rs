@@ -38,10 +38,10 @@ pub(super) fn new_rows(
     session: &SessionState,
     spec: &DatasetSpec,
     table: &Arc<Table>,
-    ranges: &[Range],
+    scan: Scan,
     repeated: &[Range],
 ) -> Result<LogicalPlan> {
-    let rows = with_filter(messages(spec, table, ranges)?, wanted(session, spec, &table.schema.0)?)?;
+    let rows = with_filter(messages(spec, scan)?, wanted(session, spec, &table.schema.0)?)?;
     let bounds = repeated.iter().map(|range| range.from).min().zip(repeated.iter().map(|range| range.to).max());
     let Some((from, to)) = bounds else { return Ok(rows.build()?) };
     let stored = stored(table)?
@@ -58,14 +58,15 @@ pub(super) fn changes(
     session: &SessionState,
     spec: &DatasetSpec,
     table: &Table,
-    ranges: &[Range],
+    scan: Scan,
 ) -> Result<LogicalPlanBuilder> {
     let key = || table.primary_key.iter().map(ident);
     let mut within = Vec::from_iter(key());
     within.extend((!table.primary_key.iter().any(|name| name == PARTITION)).then(|| ident(PARTITION)));
-    let mut rows = last_of(messages(spec, table, ranges)?, within, &[OFFSET])?;
+    let partitions = scan.ranges.len();
+    let mut rows = last_of(messages(spec, scan)?, within, &[OFFSET])?;
     // A key moves when partitions are added, and offsets of different partitions have no order.
-    if ranges.len() > 1 {
+    if partitions > 1 {
         rows = last_of(rows, key().collect(), &[SENT, PARTITION])?;
     }
     let is_unwanted = wanted(session, spec, &table.schema.0)?.map(Expr::is_not_true);
@@ -78,12 +79,12 @@ pub(super) fn first_rows(
     session: &SessionState,
     spec: &DatasetSpec,
     table: &Arc<Table>,
-    ranges: &[Range],
+    scan: Scan,
 ) -> Result<LogicalPlan> {
     if table.primary_key.is_empty() {
-        return new_rows(session, spec, table, ranges, &[]);
+        return new_rows(session, spec, table, scan, &[]);
     }
-    let rows = changes(session, spec, table, ranges)?.filter(!ident(REMOVED))?;
+    let rows = changes(session, spec, table, scan)?.filter(!ident(REMOVED))?;
     Ok(rows.project(columns(table))?.build()?)
 }
 
@@ -113,12 +114,11 @@ fn columns(table: &Table) -> impl Iterator<Item = Expr> {
     table.schema.0.fields().iter().map(|field| ident(field.name()))
 }
 
-fn messages(spec: &DatasetSpec, table: &Table, ranges: &[Range]) -> Result<LogicalPlanBuilder> {
+fn messages(spec: &DatasetSpec, scan: Scan) -> Result<LogicalPlanBuilder> {
     // Without the declared types: the messages are decoded in the stored ones.
     let declared = remote_of(spec)?;
     let params = declared.own_params().map(|(key, value)| (key.clone(), value.clone())).collect();
     let from = Remote { kind: declared.kind, from: declared.from.clone(), params };
-    let scan = Scan::new(&table.schema.0, &table.primary_key, ranges.to_vec());
     Ok(LogicalPlanBuilder::scan("messages", provider_as_source(remote::provider(&from, Arc::new(scan))), None)?)
 }
 
