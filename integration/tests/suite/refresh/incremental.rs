@@ -110,19 +110,48 @@ async fn expired_rows_leave_a_view(client: &Client) -> Result<()> {
     Ok(())
 }
 
+/// The lines of the script, without comments.
+fn script() -> impl Iterator<Item = &'static str> {
+    let is_comment = |line: &str| line.is_empty() || (line.starts_with("--") && !line.starts_with("-- !"));
+    include_str!("incremental.sql").lines().filter(move |line| !is_comment(line))
+}
+
+async fn run_lines(client: &Client, lines: Vec<&str>) -> Result<()> {
+    let mut views = Vec::new();
+    for line in lines {
+        run_line(client, &mut views, line).await.with_context(|| line.to_owned())?;
+    }
+    Ok(())
+}
+
 #[test]
-fn views_follow_the_changes_of_their_tables() {
+fn a_join_an_aggregate_and_a_window_follow_their_tables() {
     run(async {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().start().await?;
-        let (client, mut views) = (cluster.client()?, Vec::new());
-        for line in include_str!("incremental.sql").lines() {
-            if line.starts_with("-- !") || !(line.is_empty() || line.starts_with("--")) {
-                run_line(&client, &mut views, line).await.context(line)?;
-            }
-        }
-        views_of_a_spec_follow_each_other(&client).await?;
-        expired_rows_leave_a_view(&client).await?;
+        let is_wanted = |line: &&str| match line.strip_prefix("CREATE MATERIALIZED VIEW ") {
+            Some(rest) => ["joined ", "totals ", "latest "].iter().any(|name| rest.starts_with(name)),
+            None => true,
+        };
+        let lines = script().take_while(|line| *line != "-- !forget").filter(is_wanted).collect();
+        run_lines(&cluster.client()?, lines).await?;
         cluster.stop().await
     });
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn every_kind_of_view_follows_its_tables_or_says_why_it_is_full() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let cluster = ClusterBuilder::default().start().await?;
+            let (client, lines) = (cluster.client()?, script().collect());
+            run_lines(&client, lines).await?;
+            views_of_a_spec_follow_each_other(&client).await?;
+            expired_rows_leave_a_view(&client).await?;
+            cluster.stop().await
+        });
+    }
 }

@@ -23,6 +23,7 @@ CREATE MATERIALIZED VIEW nested AS SELECT city, n, (SELECT max(price) FROM sales
 CREATE MATERIALIZED VIEW latest AS SELECT id, shop, place FROM (SELECT *, row_number() OVER (PARTITION BY shop ORDER BY id DESC) AS place FROM sales) WHERE place <= 2
 CREATE MATERIALIZED VIEW firsts AS SELECT DISTINCT ON (item) item, price FROM sales ORDER BY item, id
 CREATE MATERIALIZED VIEW ranked AS SELECT city, r.id FROM shops h JOIN (SELECT id, shop, row_number() OVER (PARTITION BY shop ORDER BY price, id) AS place FROM sales) r ON shop = h.id AND place = 1
+CREATE MATERIALIZED VIEW looked_up AS SELECT id, (SELECT city FROM shops WHERE id = shop) AS city, INTERVAL '1 day' * pieces AS days FROM sales
 CREATE MATERIALIZED VIEW tagged AS SELECT kind, tags, unnest(tags) AS tag FROM items
 CREATE MATERIALIZED VIEW mirrored AS SELECT a.id AS one, b.id AS other FROM shops a JOIN shops b USING (city)
 CREATE MATERIALIZED VIEW above AS SELECT city, sum(n) AS n FROM totals GROUP BY city
@@ -48,6 +49,7 @@ INSERT INTO sales VALUES (1, 2, 4, 2, 80, 1), (2, 2, 4, 3, 0.01, 2)
 -- !is 0: SELECT count(*) FROM information_schema.columns WHERE column_name LIKE '%view_state'
 -- !is 0: SELECT count(*) FROM pg_catalog.pg_attribute WHERE attname LIKE '%view_state'
 -- !fails hash__ancho_view_state: SELECT hash__ancho_view_state FROM totals
+-- !fails does not exist: CREATE INDEX ON totals (hash__ancho_view_state)
 -- !forget
 
 -- What makes a refresh full once.

@@ -1,7 +1,7 @@
 //! Runs the queries of one incremental refresh. A refusal is an `Unsupported` whose message is the reason for a full one.
 //!
 //! Keys and the view's own change are collected here, so that each query is planned with their exact number.
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 use ancho_common::{
     alter::VIEW_HASH,
@@ -11,7 +11,7 @@ use ancho_common::{
 use ancho_control::state::Table;
 use arrow::{
     array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch},
-    compute::concat_batches,
+    compute::{concat_batches, filter_record_batch},
     datatypes::{FieldRef, Int64Type, Schema},
     error::ArrowError,
 };
@@ -45,6 +45,8 @@ use crate::{
 const MAX_BYTES: usize = 32 << 20;
 /// The most rows that a refresh adds. One row of a change may stand for many.
 const MAX_ADDED_ROWS: u64 = 4 << 20;
+/// A view of so few rows is read whole, which costs less than planning a join.
+const FEW_ROWS: u64 = 1024;
 
 /// Gives a bound plan the types of these columns, as a write does.
 pub type Fit<'a> = &'a (dyn Fn(LogicalPlan, &[FieldRef]) -> Result<LogicalPlan> + Sync);
@@ -231,7 +233,7 @@ impl Run<'_> {
         if parts.num_rows() == 0 {
             return self.no_edits();
         }
-        let stored = self.collect(self.stored(&parts)?).await?;
+        let stored = self.stored_groups(&parts).await?;
         parts.remove_column(parts.num_columns() - 1);
         let parts = with_stored(&parts, &stored).map_err(failed)?;
         let mut rows = Vec::new();
@@ -287,9 +289,26 @@ impl Run<'_> {
     /// The plan of the stored rows, with their IDs, that have the hash of one of `rows`.
     fn stored(&self, rows: &RecordBatch) -> PlanResult<LogicalPlan> {
         let hashes = distinct(&rows.project(&[rows.num_columns() - 1]).map_err(failed)?).map_err(failed)?;
-        let table = provider_as_source(Arc::new(AnchoTable::with_row_ids(Arc::clone(self.view))));
-        let scan = LogicalPlanBuilder::scan("__ancho_view", table, None)?.build()?;
+        let scan = self.all_stored()?;
         Ok(Keys::new(hashes, false).restrict(&scan, &[column(&scan, VIEW_HASH)?])?)
+    }
+
+    fn all_stored(&self) -> PlanResult<LogicalPlan> {
+        let table = provider_as_source(Arc::new(AnchoTable::with_row_ids(Arc::clone(self.view))));
+        Ok(LogicalPlanBuilder::scan("__ancho_view", table, None)?.build()?)
+    }
+
+    /// The rows of [`Self::stored`].
+    async fn stored_groups(&self, parts: &RecordBatch) -> PlanResult<RecordBatch> {
+        let is_nested = |field: &FieldRef| field.data_type().is_nested();
+        if self.view.rows() > FEW_ROWS || self.view.schema.0.fields().iter().any(is_nested) {
+            return self.collect(self.stored(parts)?).await;
+        }
+        let all = self.collect(self.all_stored()?).await?;
+        let wanted = parts.column(parts.num_columns() - 1).as_primitive::<Int64Type>();
+        let wanted: HashSet<i64> = wanted.values().iter().copied().collect();
+        let hashes = all.column(self.view.schema.0.fields().len() - 1).as_primitive::<Int64Type>();
+        filter_record_batch(&all, &BooleanArray::from_unary(hashes, |hash| wanted.contains(&hash))).map_err(failed)
     }
 
     async fn stream(&self, plan: LogicalPlan) -> PlanResult<SendableRecordBatchStream> {

@@ -93,10 +93,10 @@ pub(super) fn has_subquery(value: &Expr) -> bool {
 
 /// Refuses a node without a rule, and one whose former rows cannot be computed again exactly.
 pub(super) fn check_optimized(plan: &LogicalPlan) -> Result<()> {
-    plan.apply(|node| check_node(node).map(|()| TreeNodeRecursion::Continue)).map(drop)
+    plan.apply(|node| check_node(node, plan).map(|()| TreeNodeRecursion::Continue)).map(drop)
 }
 
-fn check_node(node: &LogicalPlan) -> Result<()> {
+fn check_node(node: &LogicalPlan, root: &LogicalPlan) -> Result<()> {
     if node.expressions().iter().any(has_subquery) {
         return refuse("has a subquery that is not a join, such as a scalar one without correlation");
     }
@@ -112,7 +112,7 @@ fn check_node(node: &LogicalPlan) -> Result<()> {
             refuse("has ROLLUP, CUBE or GROUPING SETS")
         }
         LogicalPlan::Aggregate(_) if !has_keys => refuse("has an aggregate that must read all rows again"),
-        LogicalPlan::Aggregate(groups) => check_aggregates(groups),
+        LogicalPlan::Aggregate(groups) => check_aggregates(groups, root),
         LogicalPlan::Window(_) if !has_keys => refuse("has a window function without a common PARTITION BY"),
         LogicalPlan::Window(window) => check_windows(window),
         LogicalPlan::TableScan(_)
@@ -133,20 +133,42 @@ fn refuse_inner(name: &str) -> Result<()> {
     refuse(&format!("has {name} below its last step, where its result depends on the order of the rows"))
 }
 
-fn check_aggregates(groups: &Aggregate) -> Result<()> {
-    for call in &groups.aggr_expr {
+fn check_aggregates(groups: &Aggregate, root: &LogicalPlan) -> Result<()> {
+    for (call, result) in groups.aggr_expr.iter().rev().zip(groups.schema.fields().iter().rev()) {
         let Expr::AggregateFunction(call) = unaliased(call) else { return refuse_inner("an aggregate") };
         let (name, params) = (call.func.name(), &call.params);
         let order = Vec::from_iter(params.order_by.iter().map(|key| key.expr.clone()));
         let is_sorted = || {
             params.args.iter().all(|value| order.contains(value) || !value.any_column_refs())
                 || has_no_ties(&groups.input, &[groups.group_expr.clone(), order.clone()].concat())
+                || (name == "array_agg" && is_only_value(result.name(), root))
         };
         if !(is_unordered(name, &params.args, groups.input.schema()) || (ORDERED.contains(&name) && is_sorted())) {
             return refuse_inner(name);
         }
     }
     Ok(())
+}
+
+/// Whether a list only carries the value of a scalar subquery, which fails if there are several.
+fn is_only_value(list: &str, root: &LogicalPlan) -> bool {
+    let is_list = |value: &Expr| matches!(value, Expr::Column(column) if column.name == list);
+    let uses_otherwise = |node: &LogicalPlan| {
+        let end = node.apply_expressions(|value| match node {
+            LogicalPlan::Projection(_) if is_list(value) => Ok(TreeNodeRecursion::Continue),
+            _ => value.apply(|part| match part {
+                Expr::ScalarFunction(call) if call.name() == "only_value" => Ok(TreeNodeRecursion::Jump),
+                _ if is_list(part) => Ok(TreeNodeRecursion::Stop),
+                _ => Ok(TreeNodeRecursion::Continue),
+            }),
+        })?;
+        // A union and an `unnest` take columns by position.
+        let has_list = |input: &&LogicalPlan| input.schema().has_column_with_unqualified_name(list);
+        let by_position =
+            matches!(node, LogicalPlan::Union(_) | LogicalPlan::Unnest(_)) && node.inputs().iter().any(has_list);
+        Ok(end == TreeNodeRecursion::Stop || by_position)
+    };
+    !root.schema().has_column_with_unqualified_name(list) && matches!(root.exists(uses_otherwise), Ok(false))
 }
 
 fn check_windows(window: &Window) -> Result<()> {

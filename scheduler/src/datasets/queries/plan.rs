@@ -10,6 +10,7 @@ use ancho_common::{
         DatasetSpec,
         query::{QueryOwner, StoredQuery},
     },
+    storable::INTERVAL,
 };
 use ancho_control::state::{ClusterState, Comments, Schema, TableName, View};
 use ancho_frontend::request::{Principal, RequestContext, Settings};
@@ -126,6 +127,10 @@ pub(crate) fn plan<'a>(
                 return Err(Error::invalid(text).with(Condition::DuplicateColumn));
             }
             let (at, mut field) = (all.index_of(field.name())?, Field::clone(field));
+            // Sources' intervals become structs, which the rows of a query cannot be cast to.
+            if *all.field(at).data_type() == INTERVAL && field.data_type().is_nested() {
+                field = all.field(at).clone();
+            }
             if *field.data_type() == DataType::Utf8View {
                 if let Some(mark) = marks.get(at).copied().flatten() {
                     field = mark.mark(field);

@@ -119,7 +119,8 @@ impl CreateIndex {
         let state = engine.state().await?;
         let table = existing(&state, &self.table).map_err(|error| error.at(self.span))?;
         check_stores_rows(&table)?;
-        let is_missing = |column: &&Ident| table.schema.0.column_with_name(&folded(column)).is_none();
+        let shown = ancho_common::alter::visible(&table.schema.0);
+        let is_missing = |column: &&Ident| shown.column_with_name(&folded(column)).is_none();
         if let Some(column) = self.columns.iter().find(is_missing) {
             let error = Error::invalid(format!("column {} of table {} does not exist", folded(column), table.name));
             return Err(error.with(Condition::UnknownColumn).at(column.span));
