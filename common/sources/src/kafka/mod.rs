@@ -4,7 +4,7 @@ mod listener;
 mod relay;
 mod security;
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{fmt, mem::ManuallyDrop, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, Result},
@@ -160,8 +160,9 @@ struct OpenConsumer(Arc<Consumer>);
 impl Drop for OpenConsumer {
     fn drop(&mut self) {
         if let Ok(runtime) = Handle::try_current() {
-            let consumer = Arc::clone(&self.0);
-            runtime.spawn(async move { consumer.close().await });
+            // A runtime that shuts down drops this task, and the client would warn of each unclosed consumer.
+            let consumer = ManuallyDrop::new(Arc::clone(&self.0));
+            runtime.spawn(async move { ManuallyDrop::into_inner(consumer).close().await });
         }
     }
 }

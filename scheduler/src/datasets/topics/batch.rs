@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    clock::now_ms,
     error::{Error, ErrorKind, Result},
     ids::TableId,
     source::remote::kafka::{
@@ -31,6 +32,7 @@ use crate::{
 const MAX_OFFSETS: u64 = 4_000_000;
 /// The same for the first load, which also chooses the table's layout.
 const MAX_FIRST_OFFSETS: u64 = 50_000_000;
+const SLOW_MS: u64 = 1000;
 
 /// What a commit did.
 #[derive(Debug, Default)]
@@ -129,29 +131,44 @@ impl Batch<'_> {
     async fn commit(&self, ranges: &[Range]) -> Result<Loaded> {
         let mut after = self.position.clone();
         after.advance(ranges, self.seen_ms);
-        let token = &after.token();
+        let (after, token) = (&after, &after.token());
         let written = self.engine.attempts(|state, attempt| async move {
             let table = loadable(&state, self.table)?;
-            let update = |expected| vec![PositionUpdate { table: self.table, expected, token: token.clone() }];
+            let update = |expected, token| vec![PositionUpdate { table: self.table, expected, token }];
             match &self.mode {
                 Mode::First(kind, progress) => {
                     progress.loading(None);
                     let attempt = attempt.reporting_to(progress);
                     let rows = plan::first_rows(attempt.session(), self.spec, &table, self.scan(&table, ranges))?;
-                    let (writer, caller) = (self.engine.writer().with_positions(update(None)), Caller::default());
+                    let (writer, caller) =
+                        (self.engine.writer().with_positions(update(None, token.clone())), Caller::default());
                     writer.write(&attempt, &state, &table, rows, *kind, &caller).boxed().await
                 }
                 Mode::Next { expected } if expected.as_ref() == Some(token) => Ok(0),
                 Mode::Next { expected } => {
                     let transaction = StreamTransaction::new(self.engine.writer());
                     let rows = self.stage(&transaction, &attempt, (&state, &table), ranges).boxed().await?;
-                    transaction.commit(update(expected.clone())).boxed().await?;
+                    let token = self.with_new_ends(after.clone()).boxed().await.token();
+                    transaction.commit(update(expected.clone(), token)).boxed().await?;
                     Ok(rows)
                 }
             }
         });
         let (rows, offsets) = (written.await?, ranges.iter().map(|range| range.offsets()).sum());
         Ok(Loaded { rows, offsets, left: after.lag(), bad_message: None })
+    }
+
+    /// After a slow batch, the position shows what has arrived meanwhile as lag.
+    async fn with_new_ends(&self, mut position: TopicPosition) -> TopicPosition {
+        if now_ms().saturating_sub(self.seen_ms) > SLOW_MS
+            && let Ok(topic) = remote_of(self.spec).and_then(topic::open)
+            && let Ok(ends) = topic.ends(position.partitions.len()).await
+        {
+            for (own, end) in position.partitions.iter_mut().zip(ends) {
+                own.end = own.end.max(end);
+            }
+        }
+        position
     }
 
     async fn stage(

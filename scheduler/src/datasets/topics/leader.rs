@@ -33,6 +33,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 const BATCH_EVERY: Duration = Duration::from_millis(400);
 /// The first pause after a failure, and the longest.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+/// Transient failures are reported once the pause is so long. A node that restarts is not worth an alert.
+const REPORTED_PAUSE: Duration = Duration::from_secs(2);
 /// From so many offsets on, a batch gives way to queries.
 const BACKLOG: i64 = 500_000;
 
@@ -87,8 +89,7 @@ impl Follower {
                     if pause == PAUSES.0 {
                         tracing::warn!(dataset = self.spec.name, %error, "a topic could not be loaded; it is retried");
                     }
-                    // One transient failure, as when a node restarts, is not worth an alert.
-                    if pause > PAUSES.0 || !error.kind.retryable() {
+                    if pause >= REPORTED_PAUSE || !error.kind.retryable() {
                         note(self.engine.node(), &self.spec.name, Some(&error)).await;
                     }
                     sleep(pause).await;
@@ -123,6 +124,10 @@ impl Follower {
         let backlog = self.backlog(&state, table).await?;
         if backlog == Some(0) && self.checked.is_some_and(|at| at.elapsed() < CHECK_EVERY) {
             return Ok(Some(POLL_EVERY));
+        }
+        if backlog > Some(0) {
+            // A batch would wait for the owners, and show no lag meanwhile.
+            self.engine.writer().check_owners(&state, table)?;
         }
         let (engine, id, started) = (Arc::clone(&self.engine), table.id, Instant::now());
         let next = async move { batch::next(&engine, id).await }.boxed();
