@@ -22,7 +22,11 @@ use datafusion::{
     logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder},
     physical_plan::stream::RecordBatchStreamAdapter,
 };
-use futures::{TryStreamExt, future::BoxFuture, stream};
+use futures::{
+    TryStreamExt,
+    future::{BoxFuture, try_join},
+    stream,
+};
 use parking_lot::Mutex;
 
 use super::{
@@ -45,8 +49,10 @@ use crate::{
 const MAX_BYTES: usize = 32 << 20;
 /// The most rows that a refresh adds. One row of a change may stand for many.
 const MAX_ADDED_ROWS: u64 = 4 << 20;
-/// A view of so few rows is read whole, which costs less than planning a join.
+/// A view of so few rows is read whole while its change is computed, which is faster than a join afterwards.
 const FEW_ROWS: u64 = 1024;
+/// A profile forgets the plans beyond so many.
+const PLANS_PER_PROFILE: usize = 16;
 
 /// Gives a bound plan the types of these columns, as a write does.
 pub type Fit<'a> = &'a (dyn Fn(LogicalPlan, &[FieldRef]) -> Result<LogicalPlan> + Sync);
@@ -104,8 +110,8 @@ struct Run<'a> {
     view: &'a Arc<Table>,
     inputs: &'a Inputs,
     fit: Fit<'a>,
-    /// One for each query.
-    profiles: Mutex<Vec<Arc<Profile>>>,
+    /// Each with the number of its queries.
+    profiles: Mutex<Vec<(Arc<Profile>, usize)>>,
 }
 
 impl Run<'_> {
@@ -229,11 +235,14 @@ impl Run<'_> {
         };
         let mut values = columns(&parts);
         values.push(hash_of(values[..count].to_vec()));
-        let mut parts = self.collect(project(parts, values)?).await?;
+        let (mut parts, all) = try_join(self.collect(project(parts, values)?), self.all_if_few()).await?;
         if parts.num_rows() == 0 {
             return self.no_edits();
         }
-        let stored = self.stored_groups(&parts).await?;
+        let stored = match all {
+            Some(all) => with_hashes_of(&all, &parts)?,
+            None => self.collect(self.stored(&parts)?).await?,
+        };
         parts.remove_column(parts.num_columns() - 1);
         let parts = with_stored(&parts, &stored).map_err(failed)?;
         let mut rows = Vec::new();
@@ -298,23 +307,32 @@ impl Run<'_> {
         Ok(LogicalPlanBuilder::scan("__ancho_view", table, None)?.build()?)
     }
 
-    /// The rows of [`Self::stored`].
-    async fn stored_groups(&self, parts: &RecordBatch) -> PlanResult<RecordBatch> {
-        let is_nested = |field: &FieldRef| field.data_type().is_nested();
-        if self.view.rows() > FEW_ROWS || self.view.schema.0.fields().iter().any(is_nested) {
-            return self.collect(self.stored(parts)?).await;
+    /// All stored rows with their IDs, if they are few.
+    async fn all_if_few(&self) -> PlanResult<Option<RecordBatch>> {
+        let has_lists = self.view.schema.0.fields().iter().any(|field| field.data_type().is_nested());
+        if has_lists || self.view.rows() > FEW_ROWS {
+            return Ok(None);
         }
-        let all = self.collect(self.all_stored()?).await?;
-        let wanted = parts.column(parts.num_columns() - 1).as_primitive::<Int64Type>();
-        let wanted: HashSet<i64> = wanted.values().iter().copied().collect();
-        let hashes = all.column(self.view.schema.0.fields().len() - 1).as_primitive::<Int64Type>();
-        filter_record_batch(&all, &BooleanArray::from_unary(hashes, |hash| wanted.contains(&hash))).map_err(failed)
+        self.collect(self.all_stored()?).await.map(Some)
     }
 
     async fn stream(&self, plan: LogicalPlan) -> PlanResult<SendableRecordBatchStream> {
-        let profile = Arc::<Profile>::default();
-        self.profiles.lock().push(Arc::clone(&profile));
-        self.attempt.stream_analyzed(self.inputs.present(self.attempt, plan)?, profile).await
+        self.attempt.stream_analyzed(self.inputs.present(self.attempt, plan)?, self.next_profile()).await
+    }
+
+    fn next_profile(&self) -> Arc<Profile> {
+        let mut profiles = self.profiles.lock();
+        match profiles.last_mut() {
+            Some((profile, plans)) if *plans < PLANS_PER_PROFILE => {
+                *plans += 1;
+                Arc::clone(profile)
+            }
+            _ => {
+                let profile = Arc::<Profile>::default();
+                profiles.push((Arc::clone(&profile), 1));
+                profile
+            }
+        }
     }
 
     async fn collect(&self, plan: LogicalPlan) -> PlanResult<RecordBatch> {
@@ -329,13 +347,24 @@ impl Run<'_> {
 
     async fn rows_read(&self) -> u64 {
         let (profiles, mut rows) = (self.profiles.lock().clone(), 0);
-        for profile in profiles {
+        for (profile, _) in profiles {
             profile.await_summaries().await;
             let operators = profile.plans().into_iter().flat_map(|plan| plan.stages).flat_map(|stage| stage.operators);
             rows += operators.filter(|operator| operator.table.is_some()).filter_map(|scan| scan.rows).sum::<u64>();
         }
         rows
     }
+}
+
+/// Those of the stored rows that have the hash of one of `parts`.
+fn with_hashes_of(stored: &RecordBatch, parts: &RecordBatch) -> PlanResult<RecordBatch> {
+    let hashes = |rows: &RecordBatch| {
+        let column = rows.column_by_name(VIEW_HASH).and_then(AsArray::as_primitive_opt::<Int64Type>);
+        column.cloned().ok_or_else(|| Error::internal("the rows of a view have no hashes"))
+    };
+    let wanted: HashSet<i64> = hashes(parts)?.values().iter().copied().collect();
+    filter_record_batch(stored, &BooleanArray::from_unary(&hashes(stored)?, |hash| wanted.contains(&hash)))
+        .map_err(failed)
 }
 
 /// The parts of a change, then the stored rows in the same columns with the weight 1, and [`STORED`] to tell them apart.
