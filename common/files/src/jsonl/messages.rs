@@ -18,7 +18,7 @@ use super::{
     shape::{Keys, Observer},
     value::{self, Invalid, Kind},
 };
-use crate::format::Values;
+use crate::{format::Values, marked::quote_non_finite};
 
 /// JSON numbers always have a decimal point.
 fn rules() -> TextRules {
@@ -27,8 +27,11 @@ fn rules() -> TextRules {
 
 fn describe(invalid: Invalid<'_>) -> String {
     let fault = invalid.locate("");
-    // The advice is for files.
-    let message = fault.message.trim_end_matches("; each line must hold one whole object");
+    // Advice about lines and CSV options is for files.
+    let message = match fault.message.rsplit_once("; ") {
+        Some((cause, advice)) if advice.contains("csv_") || advice.starts_with("each line") => cause,
+        _ => fault.message.as_str(),
+    };
     fault.column.map_or_else(|| message.to_owned(), |column| format!("column {column}: {message}"))
 }
 
@@ -131,9 +134,7 @@ pub fn read(texts: &[&str], fields: &Fields) -> Result<Objects, String> {
             if let Some(column) = place {
                 values[column].push((row, value));
             } else {
-                // It may hold a NaN, which only a column of numbers can take.
-                check(value)?;
-                rest.push(Other { row, key: escaped(&key).into(), value: Cow::Borrowed(value) });
+                rest.push(Other { row, key: escaped(&key).into(), value: quote_non_finite(value).into() });
             }
         }
     }
@@ -214,8 +215,7 @@ fn column(field: &Field, values: &Sparse<'_>, rows: usize, rest: &mut Vec<Other<
     let array = build(true)?;
     for &(row, value) in values {
         if let Some(unknown) = unknown(value, field.data_type()).map_err(describe)? {
-            check(&unknown)?;
-            rest.push(Other { row, key: escaped(field.name()).into(), value: unknown.into() });
+            rest.push(Other { row, key: escaped(field.name()).into(), value: quote_non_finite(&unknown).into() });
         }
     }
     Ok(array)

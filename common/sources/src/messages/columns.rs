@@ -82,7 +82,7 @@ async fn inferred(remote: &Remote, formats: &Formats, sample: &[&[u8]]) -> Resul
         fields = of_sample(formats.sort(&values).await?).map_err(|cause| {
             Error::invalid(format!(
                 "no message of the sample from topic {} is JSON or Avro, so its columns are unknown. Of the first: \
-                 {cause}. To store each message as text, declare the column {WHOLE} as TEXT",
+                 {cause}. If they are plain text, declare the column {WHOLE} as TEXT",
                 remote.target()
             ))
         })?;

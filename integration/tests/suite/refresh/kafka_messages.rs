@@ -82,14 +82,14 @@ async fn columns_are_inferred_once(client: &Client, kafka: &mut Kafka) -> Result
     apply(client, kafka, "inferred", json!({})).await?;
     let later = [
         r#"{"ID": 3, "seen": "2026-01-02T03:04:05.123456", "who": {"name": "b", "age": 4}, "new": [1.0]}"#,
-        r#"{"\u0069d": 4, "items": [{"n": 2}, {"n": 3, "m": 4}], "a\"b": null}"#,
+        r#"{"\u0069d": 4, "items": [{"n": 2}, {"n": 3, "m": 4}], "a\"b": NaN}"#,
     ];
     send(kafka, "inferred", &later).await?;
     let wanted = [
         r#"0|1|2026-01-02T03:04:05|a|1|NULL|{"_offset":7}"#,
         r#"1|2|NULL|NULL|"x"|1|NULL"#,
         r#"2|3|2026-01-02T03:04:05.123456|b|NULL|NULL|{"new":[1.0],"who":{"age":4}}"#,
-        r#"3|4|NULL|NULL|NULL|2|{"a\"b":null,"items":[null,{"m":4}]}"#,
+        r#"3|4|NULL|NULL|NULL|2|{"a\"b":"NaN","items":[null,{"m":4}]}"#,
     ];
     becomes(client, "SELECT _offset, id, seen, who['name'], mixed, items[1]['n'], _extra FROM inferred", &wanted).await
 }

@@ -120,7 +120,7 @@ fn params(asked: &Follow, url: &DatabaseUrl<'_>) -> BTreeMap<String, String> {
     params
 }
 
-/// A name that SQL takes without quotes.
+/// A name that SQL takes without quotes, unless it is a keyword.
 fn table_name(topic: &str) -> String {
     let prefix = topic.starts_with(|first: char| first.is_ascii_digit()).then_some('_');
     let letters = topic.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '_' });
