@@ -1,6 +1,6 @@
 """Tables with the same columns, and random writes that Ancho and DuckDB both apply to them."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from random import Random
 
 from oracle.ancho import Cluster
@@ -24,6 +24,7 @@ class History:
         self._rng = rng
         self._ancho = ancho
         self._rows = rows
+        self._repartitioned: set[str] = set()
         self._keyed = {table for table in tables if rng.random() < 0.5}
 
     def run(self, sql: str) -> None:
@@ -60,6 +61,21 @@ class History:
         statements += [self._statement() for _ in range(self._rng.randint(2, 4))]
         statements.append(self._applied("COMMIT" if self._rng.random() < 0.85 else "ROLLBACK"))
         self.run("; ".join(statements))
+
+    def rewrite(self, versions: Mapping[str, int], schema: str) -> None:
+        """Replaces all files of a table. It may go back to one of these versions, whose rows DuckDB has in `schema`."""
+        table, form = self._rng.choice(self.tables), self._rng.randrange(4)
+        if form == 0:
+            self.run(self._applied(f"TRUNCATE {table}"))
+        elif form == 1:
+            self.duck.execute(f"DELETE FROM {table} WHERE id % 3 = 0")
+            self.run(f"INSERT OVERWRITE {table} SELECT * FROM {table} WHERE id % 3 <> 0")
+        elif form == 2 and versions[table] > 0 and table not in self._repartitioned:
+            self.duck.execute(f"CREATE OR REPLACE TABLE {table} AS FROM {schema}.{table}")
+            self.run(f"RESTORE TABLE {table} TO VERSION {versions[table]}")
+        else:
+            self._repartitioned.add(table)
+            self.run(f"ALTER TABLE {table} PARTITION BY (bucket({self._rng.randint(2, 5)}, id))")
 
     def value(self, column: str) -> str:
         """A literal for a column other than `id`."""

@@ -85,8 +85,8 @@ class Seed:
     views: list[View] = field(default_factory=list)
     # The tables' versions after each write. DuckDB has the rows of state n in the schema `state<n>`.
     states: list[dict[str, int]] = field(default_factory=list)
-    # The first state after the last move.
-    moved: int = -1
+    # The words that the reason of a full refresh may have, each with the first state after its last cause.
+    excuses: dict[str, int] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.rng = Random(f"{self.seed}/views")
@@ -122,6 +122,11 @@ class Seed:
         self._guarded(view, self._check)
 
     def _step(self, step: int) -> None:
+        if self.arguments.rewrites and step % 2:
+            self.history.rewrite(self.states[-3:][0], f"state{max(0, len(self.states) - 3)}")
+            self._record()
+            self.excuses[""] = len(self.states) - 1
+            self.counts["rewrites"] += 1
         self._write()
         earliest = len(self.states) - 1
         fault = step % _FAULT_PERIOD if self.nodes else None
@@ -138,7 +143,7 @@ class Seed:
             refreshed.result()
             if moved:
                 moved.result()
-                self.moved = len(self.states)
+                self.excuses["moved"] = len(self.states)
         for view in list(self.views):
             self._guarded(view, lambda own: self._check(own, 0 if own.follows else earliest))
 
@@ -187,6 +192,7 @@ class Seed:
             refreshed.result()
         for table in (*_TABLES, *(view.name for view in self.views)):
             _retried(partial(self.ancho.query, f"SELECT * FROM {table}"))
+        self.excuses["unavailable"] = len(self.states)
         self.counts["kills"] += 1
 
     def _refreshes(self, view: View) -> list[Refresh]:
@@ -227,8 +233,8 @@ class Seed:
             self.counts[_INCREMENTAL] += bool(refresh.rows_changed)
         elif view.may_be_full:
             self.counts["full refreshes that the manual lists"] += 1
-        elif view.state <= self.moved and "moved" in (refresh.reason or ""):
-            self.counts["full refreshes after a move"] += 1
+        elif any(view.state <= until and word in (refresh.reason or "") for word, until in self.excuses.items()):
+            self.counts["full refreshes after a move, kill or rewrite"] += 1
         else:
             raise ViewError(f"a refresh was not incremental: {refresh}")
 
@@ -270,6 +276,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--steps", type=int, default=12, help="rounds of writes and refreshes")
     parser.add_argument("--depth", type=int, default=2, help="most levels of operators in a view")
     parser.add_argument("--rows", type=int, default=40, help="first rows of each table")
+    parser.add_argument("--rewrites", action="store_true", help="also truncate, restore and repartition tables")
     parser.add_argument("--scripts", action="store_true", help="print the statements that led to a failure")
     return parser.parse_args()
 

@@ -148,6 +148,11 @@ mod full {
     }
 
     #[test]
+    fn no_difference_in_views_of_rewritten_tables() {
+        run_module("generator.views", "--seed 20 --seeds 2 --views 5 --rewrites");
+    }
+
+    #[test]
     fn no_difference_in_views_beside_moves_and_kills() {
         run(async {
             let _turn = turns::shared().await?;
