@@ -27,6 +27,8 @@ pub(super) struct Rules<'r> {
     pub text: &'r TextRules,
     /// Otherwise a key that a struct has no field for is an error.
     pub skips_new_keys: bool,
+    /// They are of a topic's message, to which `text` does not apply.
+    pub of_message: bool,
 }
 
 /// The number of arrays that hold the values of a type.
@@ -69,7 +71,7 @@ pub(super) fn build<'a>(
         DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
             lists(&values, item, to, |items| build(items, items.len(), item.data_type(), rules))
         }
-        _ => scalars(&values, to, rules.text),
+        _ => scalars(&values, to, rules),
     }
 }
 
@@ -98,10 +100,10 @@ fn json<'a>(values: &[Option<&'a str>], to: &DataType) -> Result<ArrayRef, Inval
         .map_err(|bad| Invalid::new(values.get(bad.row).copied().flatten().unwrap_or_default(), bad.message))
 }
 
-fn scalars<'a>(values: &[Option<&'a str>], to: &DataType, rules: &TextRules) -> Result<ArrayRef, Invalid<'a>> {
+fn scalars<'a>(values: &[Option<&'a str>], to: &DataType, rules: Rules<'_>) -> Result<ArrayRef, Invalid<'a>> {
     let mut texts: Vec<Option<Cow<'a, str>>> =
         values.iter().map(|value| value.map(value::text).transpose()).collect::<Result<_, _>>()?;
-    if rules.lossless {
+    if rules.text.lossless || (rules.of_message && to.is_numeric() && !to.is_integer() && !to.is_floating()) {
         // In other text, `12E3` is a code.
         for (text, value) in texts.iter_mut().zip(values) {
             if let Some(number) = value.filter(|value| value::kind(value) == Kind::Number && value.contains('E')) {
@@ -109,8 +111,10 @@ fn scalars<'a>(values: &[Option<&'a str>], to: &DataType, rules: &TextRules) -> 
             }
         }
     }
-    convert::parse(texts.iter().map(|text| text.as_deref()), to, rules)
-        .map_err(|bad| Invalid::new(values.get(bad.row).copied().flatten().unwrap_or_default(), bad.message))
+    let texts = texts.iter().map(|text| text.as_deref());
+    let parsed =
+        if rules.of_message { convert::parse_message_fields(texts, to) } else { convert::parse(texts, to, rules.text) };
+    parsed.map_err(|bad| Invalid::new(values.get(bad.row).copied().flatten().unwrap_or_default(), bad.message))
 }
 
 fn lists<'a>(

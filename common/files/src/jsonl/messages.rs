@@ -25,16 +25,6 @@ fn rules() -> TextRules {
     TextRules { decimal_comma: Some(false), ..TextRules::default() }
 }
 
-fn describe(invalid: Invalid<'_>) -> String {
-    let fault = invalid.locate("");
-    // Advice about lines and CSV options is for files.
-    let message = match fault.message.rsplit_once("; ") {
-        Some((cause, advice)) if advice.contains("csv_") || advice.starts_with("each line") => cause,
-        _ => fault.message.as_str(),
-    };
-    fault.column.map_or_else(|| message.to_owned(), |column| format!("column {column}: {message}"))
-}
-
 /// Checks one JSON value of any kind.
 pub fn check(text: &str) -> Result<(), String> {
     match json::find(text, &[]) {
@@ -125,7 +115,7 @@ pub fn read(texts: &[&str], fields: &Fields) -> Result<Objects, String> {
             }
             continue;
         }
-        let unusual = value::members(text).map_err(describe)?;
+        let unusual = value::members(text).map_err(Invalid::describe)?;
         if let Some(error) = TextType::Json.parse(text).err().filter(|it| it.has_condition(Condition::LimitExceeded)) {
             return Err(error.message);
         }
@@ -205,8 +195,8 @@ impl<'a> Layout<'a> {
 fn column(field: &Field, values: &Sparse<'_>, rows: usize, rest: &mut Vec<Other<'_>>) -> Result<ArrayRef, String> {
     let rules = rules();
     let build = |skips_new_keys: bool| {
-        let array = arrays::column(values, rows, field, Rules { text: &rules, skips_new_keys });
-        array.map_err(|invalid| describe(invalid.under(field.name())))
+        let array = arrays::column(values, rows, field, Rules { text: &rules, skips_new_keys, of_message: true });
+        array.map_err(|invalid| invalid.under(field.name()).describe())
     };
     let strict = build(false);
     if strict.is_ok() || !field.data_type().is_nested() {
@@ -214,7 +204,7 @@ fn column(field: &Field, values: &Sparse<'_>, rows: usize, rest: &mut Vec<Other<
     }
     let array = build(true)?;
     for &(row, value) in values {
-        if let Some(unknown) = unknown(value, field.data_type()).map_err(describe)? {
+        if let Some(unknown) = unknown(value, field.data_type()).map_err(Invalid::describe)? {
             rest.push(Other { row, key: escaped(field.name()).into(), value: quote_non_finite(&unknown).into() });
         }
     }

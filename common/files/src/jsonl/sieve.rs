@@ -112,7 +112,8 @@ impl Check<'_> {
         let skips_new_keys = self.others == Others::Added;
         let mut arrays = Vec::new();
         for ((field, values), is_exact) in self.fields.iter().zip(&values).zip(&self.is_exact) {
-            let rules = Rules { text: if *is_exact { &self.lossless } else { self.rules }, skips_new_keys };
+            let rules =
+                Rules { text: if *is_exact { &self.lossless } else { self.rules }, skips_new_keys, of_message: false };
             arrays.push(column(field, values, (records, text), rules)?);
         }
         Ok(arrays)

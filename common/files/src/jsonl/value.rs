@@ -40,13 +40,22 @@ pub(super) struct Invalid<'a> {
     path: Vec<String>,
     condition: Option<Condition>,
     message: String,
+    /// The text ends inside the value.
+    is_cut_off: bool,
     /// It is an object with too many keys.
     pub is_too_wide: bool,
 }
 
 impl<'a> Invalid<'a> {
     pub fn new(value: &'a str, message: impl Into<String>) -> Self {
-        Self { value, path: Vec::new(), message: message.into(), is_too_wide: false, condition: None }
+        Self {
+            value,
+            path: Vec::new(),
+            message: message.into(),
+            is_cut_off: false,
+            is_too_wide: false,
+            condition: None,
+        }
     }
 
     /// An object without a value for a column that needs one.
@@ -64,8 +73,8 @@ impl<'a> Invalid<'a> {
         let position = format!(" at line {} column {}", error.line(), error.column());
         let cause = error.to_string().replace(&position, "");
         let skipped: usize = value.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
-        let advice = if error.is_eof() { "; each line must hold one whole object" } else { "" };
-        Self { is_too_wide: error.is_data(), ..Self::new(&value[skipped..], format!("invalid JSON: {cause}{advice}")) }
+        let invalid = Self::new(&value[skipped..], format!("invalid JSON: {cause}"));
+        Self { is_cut_off: error.is_eof(), is_too_wide: error.is_data(), ..invalid }
     }
 
     pub fn under(mut self, key: &str) -> Self {
@@ -73,8 +82,17 @@ impl<'a> Invalid<'a> {
         self
     }
 
+    /// Its column and cause, for a value that is in no file.
+    pub fn describe(mut self) -> String {
+        self.path.reverse();
+        if self.path.is_empty() { self.message } else { format!("column {}: {}", self.path.join("."), self.message) }
+    }
+
     /// `text` is what the value is a slice of.
     pub fn locate(mut self, text: &str) -> Fault {
+        if self.is_cut_off {
+            self.message.push_str("; each line must hold one whole object");
+        }
         self.path.reverse();
         let at = self.value.as_ptr().addr().checked_sub(text.as_ptr().addr()).filter(|at| *at <= text.len());
         let column = (!self.path.is_empty()).then(|| self.path.join("."));

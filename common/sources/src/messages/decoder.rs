@@ -50,7 +50,8 @@ impl BadMessage {
             format!("`{ON_BAD_MESSAGE}: skip`, which leaves such messages out")
         };
         let message = format!(
-            "topic {topic}, partition {partition}, offset {offset}: bad message: {}. To go on, set {remedy}",
+            "topic {topic}, partition {partition}, offset {offset}: bad message: {}. To go on, set {remedy}. If a \
+             column is too narrow, declare a wider type for it in `columns`, or with `ancho follow --column`",
             self.cause
         );
         Error::invalid(message).with(Condition::BadCast)

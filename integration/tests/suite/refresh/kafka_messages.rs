@@ -68,6 +68,7 @@ fn json_fills_its_columns_and_loses_nothing() {
         let client = cluster.client()?;
         columns_are_inferred_once(&client, &mut kafka).await?;
         columns_can_be_declared(&client, &mut kafka).await?;
+        a_wider_type_keeps_the_rows(&client, &mut kafka).await?;
         cluster.stop().await
     });
 }
@@ -113,6 +114,22 @@ async fn columns_can_be_declared(client: &Client, kafka: &mut Kafka) -> Result<(
     send(kafka, "lines", &["no JSON"]).await?;
     apply(client, kafka, "lines", json!({"columns": [{"name": "_message", "type": "TEXT"}]})).await?;
     becomes(client, "SELECT _message FROM lines", &[text, "no JSON"]).await
+}
+
+async fn a_wider_type_keeps_the_rows(client: &Client, kafka: &mut Kafka) -> Result<()> {
+    let price = |own: &str| json!({"columns": [{"name": "price", "type": own}]});
+    kafka.create("drift", 1).await?;
+    send(kafka, "drift", &[r#"{"price": 10, "n": 0, "m": {}}"#]).await?;
+    apply(client, kafka, "drift", json!({})).await?;
+    kafka.trim("drift", 0, 1).await?;
+    send(kafka, "drift", &[r#"{"price": 10.5, "n": 1}"#, r#"{"price": 10.25, "n": 2}"#]).await?;
+    status_says(client, &["drift, partition 0, offset 1", "has a fraction", "declare a wider type"]).await?;
+    let reply = apply(client, kafka, "drift", price("DECIMAL(9,1)")).await?;
+    ensure!(reply.contains("offset 2") && reply.contains("does not keep `10.25`"), "{reply}");
+    let reply = apply(client, kafka, "drift", price("BIGINT")).await?;
+    ensure!(reply.contains("columns changed"), "{reply}");
+    apply(client, kafka, "drift", price("DOUBLE")).await?;
+    becomes(client, "SELECT n, price, m FROM drift", &["0|10.0|{}", "1|10.5|NULL", "2|10.25|NULL"]).await
 }
 
 #[test]

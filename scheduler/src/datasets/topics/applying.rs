@@ -7,6 +7,7 @@ use ancho_common::{
     ids::TableId,
     source::remote::kafka::{ReadOptions, Start, position::TopicPosition},
     spec::DatasetSpec,
+    text_types::TextType,
 };
 use ancho_control::{
     raft::submit::propose,
@@ -20,7 +21,7 @@ use serde_json::Value;
 
 use super::{
     batch::{self, Batch, Loaded, Mode},
-    plan, recovery, remote_of,
+    plan, recovery, remote_of, retyping,
 };
 use crate::{
     context::StatementContext,
@@ -57,8 +58,8 @@ pub(in crate::datasets) async fn apply(engine: &StatementContext, spec: &Dataset
     if dataset.from != spec.source.from.to_string() {
         return Err(refusal(spec, "source changed"));
     }
-    adjust(engine, spec, table).boxed().await?;
-    let rows = catch_up(engine, table.id).boxed().await?;
+    let id = adjust(engine, spec, table).boxed().await?;
+    let rows = catch_up(engine, id).boxed().await?;
     Ok(done(spec, Change::Appended.name(), rows))
 }
 
@@ -168,24 +169,37 @@ fn check(engine: &StatementContext, spec: &DatasetSpec, schema: &SchemaRef) -> R
     plan::wanted(attempt.session(), spec, schema).map(drop)
 }
 
-/// Adds the columns that the spec asks for, and stores its settings. Both apply to later messages only.
-async fn adjust(engine: &StatementContext, spec: &DatasetSpec, table: &Table) -> Result<()> {
+/// Adds the columns that the spec asks for, and stores its settings. Both apply to later messages only. Wider types make
+/// a new table, so it returns the ID.
+async fn adjust(engine: &StatementContext, spec: &DatasetSpec, table: &Table) -> Result<TableId> {
     if !is_made_for(table, spec, &table.schema.0) {
         return Err(refusal(spec, "key, partitions or fixed parameters changed"));
     }
     let required = with_metadata(spec, topic::open(remote_of(spec)?)?.required_columns().await?)?;
-    let (stored, mut added) = (&table.schema.0, Vec::new());
+    let (stored, mut added, mut columns) = (&table.schema.0, Vec::new(), table.schema.0.fields().to_vec());
     for field in required.fields() {
-        let Some((_, old)) = stored.fields().find(field.name()) else {
+        let Some((index, old)) = stored.fields().find(field.name()) else {
             added.push(Arc::clone(field));
             continue;
         };
+        // Inferred and declared strings differ in their layout.
+        if old.data_type().is_string() && field.data_type().is_string() && TextType::of(old) == TextType::of(field) {
+            continue;
+        }
         if let Some(why) = mismatch(&Schema::new(vec![Arc::clone(old)]), &Schema::new(vec![Arc::clone(field)])) {
-            return Err(refusal(spec, &format!("columns changed ({why})")));
+            if !retyping::is_wider(old, field) || table.primary_key.contains(field.name()) {
+                return Err(refusal(spec, &format!("columns changed ({why})")));
+            }
+            columns[index] = Arc::clone(field);
         }
     }
-    let all: Vec<_> = stored.fields().iter().chain(&added).cloned().collect();
+    let all: Vec<_> = columns.iter().chain(&added).cloned().collect();
     check(engine, spec, &Arc::new(Schema::new(all)))?;
+    let mut copy = None;
+    if columns != stored.fields().to_vec() {
+        copy = Some(retyping::copy(engine, table, Arc::new(Schema::new(columns))).boxed().await?);
+    }
+    let table = copy.as_deref().unwrap_or(table);
     let changes: Vec<_> = added.iter().map(|field| ColumnChange::Add { column: field.as_ref().clone() }).collect();
     for tried in (1..=CONFLICTS).filter(|_| !changes.is_empty()) {
         // The position stays as it is. A batch that commits meanwhile is a conflict.
@@ -199,7 +213,8 @@ async fn adjust(engine: &StatementContext, spec: &DatasetSpec, table: &Table) ->
     }
     let table = loadable(&*engine.node().linearizable().await?, table.id)?;
     let definition = Some(spec.definition()).filter(|new| declared(&table).is_ok_and(|old| old.definition != *new));
-    Applier::new(engine).adjust(&table, spec, definition).boxed().await
+    Applier::new(engine).adjust(&table, spec, definition).boxed().await?;
+    Ok(table.id)
 }
 
 /// Loads until the table has as many more messages as the topic had at first. Returns the number of rows.

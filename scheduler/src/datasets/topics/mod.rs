@@ -2,6 +2,7 @@
 //! which is compared and swapped. So any scheduler may load at any time, and no message is stored twice.
 //!
 //! * `applying` – creates the table, or changes it in place
+//! * `retyping` – copies it to give columns wider types
 //! * `batch` – one commit; `plan` – its rows
 //! * `recovery` – the position of a table whose rows were restored or lost
 //! * `leader` – follows the topics
@@ -10,6 +11,7 @@ mod batch;
 mod leader;
 mod plan;
 mod recovery;
+mod retyping;
 
 use ancho_common::{
     error::{Error, Result},

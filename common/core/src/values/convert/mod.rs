@@ -19,8 +19,6 @@ mod types;
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use self::range::timestamp_range;
 pub use self::{
     arrays::convert,
     guess::Guess,
@@ -31,6 +29,8 @@ pub use self::{
     types::{common_type, storable_type, without_null_types},
 };
 pub(crate) use self::{number::decimal_extent, text::parse_strings};
+#[doc(hidden)]
+pub use self::{range::timestamp_range, text::parse_message_fields};
 
 /// How dates and numbers are written in a text file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

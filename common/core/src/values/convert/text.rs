@@ -22,6 +22,7 @@ use super::{
     number::{MAX_COMMA_NUMBER, Number, is_comma_number, plain, short_integer, with_point},
     spelling::{format_advice, number_advice},
     time::{Written, local_zone},
+    types::decimal_digits,
 };
 use crate::values::{
     calendar::{
@@ -66,6 +67,17 @@ pub(crate) fn parse_strings<'a>(
     to: &DataType,
 ) -> Result<ArrayRef, BadValue> {
     Column { values, to, rules: &TextRules::default(), has_options: false, doubts_points: false }.parse()
+}
+
+/// As [`parse`], for the messages of a topic. They have no CSV options, and a decimal type must keep all digits: it may
+/// be inferred from a sample.
+pub fn parse_message_fields<'a>(
+    values: impl ExactSizeIterator<Item = Option<&'a str>>,
+    to: &DataType,
+) -> Result<ArrayRef, BadValue> {
+    let rules =
+        TextRules { decimal_comma: Some(false), lossless: decimal_digits(to).is_some(), ..TextRules::default() };
+    Column { values, to, rules: &rules, has_options: false, doubts_points: false }.parse()
 }
 
 struct Column<'c, I> {

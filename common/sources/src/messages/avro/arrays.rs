@@ -59,6 +59,19 @@ fn data_type(schema: &Schema, id: Id, depth: usize, fields_left: &mut usize) -> 
     })
 }
 
+/// Whether the column is a decimal that may lack digits of the values.
+fn may_round(own: &Type, to: &DataType) -> bool {
+    use DataType::{Decimal32, Decimal64, Decimal128, Decimal256};
+    let (Decimal32(_, kept) | Decimal64(_, kept) | Decimal128(_, kept) | Decimal256(_, kept)) = to else {
+        return false;
+    };
+    match own {
+        Type::Integer(_) => false,
+        Type::Decimal { scale, .. } => scale > kept,
+        _ => true,
+    }
+}
+
 /// Collects the values of one Avro type.
 pub(super) struct Builder<'s> {
     /// Of a union with `null`: the index of the other branch, and the number of branches.
@@ -82,7 +95,7 @@ enum Values<'s> {
 
 impl<'s> Builder<'s> {
     /// `None` if the values have to reach the column as JSON: Arrow has no type for them, the column is JSON or has
-    /// another shape, or a struct lacks one of their fields.
+    /// another shape, a struct lacks one of their fields, or their digits must be checked.
     pub(super) fn new(schema: &'s Schema, id: Id, to: &Field, rows: usize) -> Option<Self> {
         let (inner, branch) = schema.unwrapped(id);
         let union = if let Type::Union(branches) = schema.get(id) { Some((branch?, branches.len())) } else { None };
@@ -103,7 +116,7 @@ impl<'s> Builder<'s> {
                 }
                 Values::Structs { fields, nulls: NullBufferBuilder::new(rows) }
             }
-            (_, to) if to.is_nested() => return None,
+            (own, to) if to.is_nested() || may_round(own, to) => return None,
             (Type::Boolean, _) => Values::Booleans(BooleanBuilder::with_capacity(rows)),
             (Type::Integer(meaning), _) => Values::Integers(*meaning, Int64Builder::with_capacity(rows)),
             (Type::Float, _) => Values::Floats(Float32Builder::with_capacity(rows)),
