@@ -39,12 +39,11 @@ impl Encoder for Documents {
             return Ok(());
         }
         let strings = work.join(&zones)?;
-        let chunk = if length == 0 {
-            work.search(&strings)?
-        } else {
-            let frame_rows = (strings.len() * FRAME_BYTES / length).max(1);
+        let chunk = if let Some(frame_rows) = (strings.len() * FRAME_BYTES).checked_div(length) {
             let strings = strings.execute::<VarBinViewArray>(&mut work.context)?;
-            Zstd::from_var_bin_view_without_dict(&strings, LEVEL, frame_rows, &mut work.context)?.into_array()
+            Zstd::from_var_bin_view_without_dict(&strings, LEVEL, frame_rows.max(1), &mut work.context)?.into_array()
+        } else {
+            work.search(&strings)?
         };
         work.emit(Role::Values, chunk);
         Ok(())

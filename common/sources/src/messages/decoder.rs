@@ -113,7 +113,7 @@ impl Decoder {
     fn pieces<'a>(&self, groups: &'a [Group<'_>], bad: &mut Vec<(usize, String)>) -> Vec<Piece<'a>> {
         let mut pieces = Vec::new();
         for group in groups {
-            let mut open: Vec<Range<usize>> = Vec::from([0..group.rows.len()]);
+            let mut open: Vec<Range<usize>> = std::iter::once(0..group.rows.len()).collect();
             while let Some(part) = open.pop() {
                 match self.read(&group.encoding, &group.data[part.clone()]) {
                     Ok(columns) => pieces.push(Piece { rows: &group.rows[part], columns }),

@@ -54,7 +54,7 @@ pub(crate) fn add_columns(schema: &Schema, columns: &mut Vec<Field>) {
 
 /// Where the values of a member go.
 enum Route<'s> {
-    Direct(usize, Builder<'s>),
+    Direct(usize, Box<Builder<'s>>),
     /// Under this key, which has its quotes.
     Json(String),
 }
@@ -73,7 +73,7 @@ pub(crate) fn read(schema: &Schema, data: &[&[u8]], fields: &Fields) -> Result<O
     let mut through_json = Vec::new();
     for (member, place) in members.iter().zip(places) {
         routes.push(match place.map(|at| (at, Builder::new(schema, member.id, &fields[at], data.len()))) {
-            Some((column, Some(builder))) => Route::Direct(column, builder),
+            Some((column, Some(builder))) => Route::Direct(column, Box::new(builder)),
             Some((column, None)) => {
                 through_json.push(column);
                 Route::Json(serde_json::Value::from(fields[column].name().as_str()).to_string())
@@ -104,7 +104,7 @@ pub(crate) fn read(schema: &Schema, data: &[&[u8]], fields: &Fields) -> Result<O
     for route in routes {
         if let Route::Direct(column, builder) = route {
             let field = &fields[column];
-            let array = finished(builder, field).map_err(|cause| format!("column {}: {cause}", field.name()))?;
+            let array = finished(*builder, field).map_err(|cause| format!("column {}: {cause}", field.name()))?;
             columns[column] = Some(array);
         }
     }
