@@ -13,7 +13,7 @@ fn coarser_groups_and_filters_on_keys_give_the_rows_of_a_scan() {
         let client = cluster.client()?;
         let setup = [
             "CREATE TABLE t (k BIGINT PRIMARY KEY, h INT, f DOUBLE, at TIMESTAMPTZ, v INT, d DECIMAL(38, 0)) WITH \
-             (maintained_aggregates = 'count(*), sum(v), sum(d) GROUP BY h, f, at; sum(v) GROUP BY h; \
+             (maintained_aggregates = 'count(*), avg(v), sum(d) GROUP BY h, f, at; sum(v) GROUP BY h; \
              min(v) WHERE 6 / h > 1 GROUP BY f; max(v) GROUP BY k') PARTITION BY (bucket(2, k))",
             "INSERT INTO t SELECT value, value % 4, value % 3, to_timestamp(value % 8 * 10800), value, 1 FROM range(96)",
             "INSERT INTO t (k, h, f, v) VALUES (-1, 1, CAST('-0' AS DOUBLE), 5), (-2, 1, CAST('NaN' AS DOUBLE), 6)",
@@ -23,7 +23,7 @@ fn coarser_groups_and_filters_on_keys_give_the_rows_of_a_scan() {
         let cases = [
             ("SELECT f, count(*) FROM t WHERE f <= 0 OR f > 100 GROUP BY f", true),
             ("SELECT count(*), sum(v) FROM t WHERE h > 100", true),
-            ("SELECT h, f, grouping(h, f), count(*) FROM t WHERE h > 100 GROUP BY CUBE (h, f)", true),
+            ("SELECT h, f, grouping(h, f), count(*), avg(v) FROM t WHERE h > 100 GROUP BY CUBE (h, f)", true),
             ("SELECT h, count(*) FROM t WHERE h = 1 GROUP BY ROLLUP (h) ORDER BY 1", true),
             ("SELECT 6 / h, count(*) FROM t WHERE 6 / h > 1 AND h <> 0 GROUP BY 1", true),
             ("SELECT max(at), count(DISTINCT f) FROM t WHERE h < 9", true),

@@ -104,12 +104,8 @@ fn as_cast(expr: &Expr, column_for: ColumnFor<'_>) -> Result<Option<Expr>> {
     let (Expr::Cast(Cast { expr: operand, field }) | Expr::TryCast(TryCast { expr: operand, field })) = expr else {
         return Ok(None);
     };
-    let text = match operand.as_ref() {
-        Expr::ScalarFunction(call) if call.name() == RESPELLING => call.args.first(),
-        other => Some(other),
-    };
-    let to = field.data_type();
-    let Some(text) = text.and_then(Expr::try_as_col).filter(|_| is_value_type(to) && field.metadata().is_empty())
+    let (to, mut guards) = (field.data_type(), Vec::new());
+    let Some(text) = read_column(operand, &mut guards).filter(|_| is_value_type(to) && field.metadata().is_empty())
     else {
         return Ok(None);
     };
