@@ -36,8 +36,8 @@ impl Registered {
 }
 
 /// The ID and the data.
-pub(crate) fn unframed(message: &[u8]) -> Option<(u32, &[u8])> {
-    match message.split_first_chunk::<5>()? {
+pub(crate) fn unframed(framed: &[u8]) -> Option<(u32, &[u8])> {
+    match framed.split_first_chunk::<5>()? {
         (&[0, a, b, c, d], data) => Some((u32::from_be_bytes([a, b, c, d]), data)),
         _ => None,
     }

@@ -75,3 +75,31 @@ impl DatasetSpec {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::{runtime::release::ClusterVersion, spec::ClusterSpec};
+
+    #[test]
+    fn wrong_settings_are_named() {
+        let parse = |params: &str, rest: &str| {
+            let params = format!("{{kafka_bootstrap_servers: 'a:1', {params}}}");
+            ClusterSpec::parse(&format!("datasets: [{{name: t, from: 'kafka:t', params: {params}, {rest}}}]"))
+        };
+        let spec = parse("kafka_start: '2027-01-31T12:00:00Z'", "").unwrap().datasets.remove(0);
+        assert!(spec.appends() && spec.follows_topic() && spec.since() == ClusterVersion::V4);
+        for (params, rest, cause) in [
+            ("kafka_start: yesterday", "", "earliest"),
+            ("kafka_metadata_columns: 'key,value'", "", "headers"),
+            ("kafka_on_lost_messages: ignore", "", "stop or skip"),
+            ("kafka_sasl_password: hunter2", "", "reference"),
+            ("debezium_transport: kafka", "", "unknown parameter"),
+            ("", "acceleration: {enabled: false}", "queried directly"),
+            ("", "acceleration: {refresh_mode: full}", "append"),
+            ("", "acceleration: {refresh_sql: 'SELECT a FROM t'}", "SELECT *"),
+        ] {
+            let problems = format!("{:?}", parse(params, rest).unwrap_err());
+            assert!(problems.contains(cause) && !problems.contains("hunter2"), "{problems}");
+        }
+    }
+}

@@ -10,7 +10,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("cayenne", &["ancho-types", "ancho-kernels"]),
     ("common/core", &["ancho-types", "ancho-proto", "ancho-kernels"]),
     ("common/semantics", &["ancho-core", "ancho-kernels"]),
-    ("common/files", &["ancho-core"]),
+    ("common/files", &["ancho-core", "ancho-kernels"]),
     ("common/exec", &["ancho-core", "ancho-proto", "ancho-semantics", "ancho-files", "ancho-kernels"]),
     ("common/sources", &["ancho-common"]),
     ("scheduler/control", &["ancho-core", "ancho-proto"]),
