@@ -86,8 +86,8 @@ mod full {
             let mut lake = Lake::start(cluster_of(3)).await?;
             let (client, mut migrations) = (&lake.cluster.client(0)?, 0);
             let options = lake.options(1);
-            let table = "CREATE TABLE t (k INT PRIMARY KEY, s TEXT) PARTITION BY (bucket(2, k))";
-            client.update(&format!("{table} WITH (replicas = 2, {options})")).await?;
+            let table = "CREATE TABLE t (k INT PRIMARY KEY, s TEXT)";
+            client.update(&format!("{table} WITH (replicas = 2, {options}) PARTITION BY (bucket(2, k))")).await?;
             client.update(&format!("INSERT INTO t SELECT value, md5(value::TEXT) FROM range({ROWS})")).await?;
             beside(client, &mut migrations, async {
                 wait_until("cold files", PATIENCE, || async { Ok(lake.objects().await?.first().map(drop)) }).await
