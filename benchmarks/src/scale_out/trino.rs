@@ -9,13 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ancho_core::tls::http_client_builder;
 use ancho_macros::async_trait;
 use anyhow::{Context, bail};
 use arrow::{
     array::{ArrayRef, RecordBatch, StringArray},
     datatypes::DataType,
 };
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -45,13 +45,7 @@ impl Trino {
         let parent = dir.to_owned();
         let installed = tokio::task::spawn_blocking(move || conda::install(&parent, PACKAGE)).await??;
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
-        // No request uses TLS, but reqwest's own settings need an installed crypto provider and the system's CAs.
-        #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the provider that is built")]
-        let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(RootCertStore::empty())
-            .with_no_client_auth();
-        let client = reqwest::Client::builder().tls_backend_preconfigured(tls).no_proxy().build()?;
+        let client = http_client_builder(None)?.no_proxy().build()?;
         let url = format!("http://127.0.0.1:{port}");
         let mut trino = Self { nodes: Vec::new(), url, client, dir: tempfile::tempdir_in(dir)? };
         trino.spawn(&installed, port, MIN_HEAP)?;

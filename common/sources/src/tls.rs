@@ -1,15 +1,18 @@
 //! TLS client settings that all connectors share.
-use std::sync::Arc;
+use std::{path::Path, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    tls::{crypto_provider, trusted_roots},
+};
 use rustls::{
     ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_cert_signed_by_trust_anchor,
     },
-    crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature},
-    pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
+    crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
+    pki_types::{CertificateDer, ServerName, UnixTime},
     server::ParsedCertificate,
 };
 
@@ -29,8 +32,7 @@ pub enum Verify {
 /// # Errors
 /// `Invalid` if the file cannot be read or has no certificate.
 pub fn client_config(verify: Verify, root_certificate: Option<&str>) -> Result<ClientConfig> {
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the provider that is built")]
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let algorithms = provider.signature_verification_algorithms;
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -45,22 +47,12 @@ pub fn client_config(verify: Verify, root_certificate: Option<&str>) -> Result<C
 }
 
 fn roots(file: Option<&str>) -> Result<RootCertStore> {
-    let mut roots = RootCertStore::empty();
-    let Some(path) = file else {
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        return Ok(roots);
-    };
-    let unreadable = |cause: String| Error::invalid(format!("cannot read the root certificate {path}: {cause}"));
-    if !std::fs::metadata(path).map_err(|error| unreadable(error.to_string()))?.is_file() {
-        return Err(unreadable("it is not a file".to_owned()));
+    let file = file.map(Path::new);
+    // Opening a pipe would block.
+    if let Some(path) = file.filter(|path| path.exists() && !path.is_file()) {
+        return Err(Error::invalid(format!("invalid root certificate: {} is not a file", path.display())));
     }
-    // The parser's errors quote the file, which may be the wrong one and hold a secret.
-    let not_pem = || unreadable("it has no valid PEM certificate".to_owned());
-    let pem = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
-    for certificate in CertificateDer::pem_slice_iter(&pem) {
-        roots.add(certificate.map_err(|_| not_pem())?).map_err(|error| unreadable(error.to_string()))?;
-    }
-    if roots.is_empty() { Err(not_pem()) } else { Ok(roots) }
+    trusted_roots(file).map_err(|error| Error::invalid(format!("invalid root certificate: {}", error.message)))
 }
 
 /// Accepts a certificate for any host: one that `roots` signed, or any without them.

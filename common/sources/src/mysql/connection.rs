@@ -9,10 +9,10 @@ use ancho_common::{
         mapping::sets_null,
         mysql::{ConnectOptions, SslMode, ZeroDates, is_verify_ca},
     },
+    tls::{crypto_provider, system_certificates},
 };
 use futures::FutureExt;
 use mysql_async::{Conn, DriverError, OptsBuilder, Row, SslOpts, Value, prelude::Queryable};
-use rustls::RootCertStore;
 use tokio::time::timeout;
 
 use super::error::{is_other_host, of_client};
@@ -163,8 +163,7 @@ async fn establish(options: &Server) -> Result<Conn> {
 /// The driver takes no `ClientConfig`, but builds its own from these.
 fn ssl_options(options: &ConnectOptions) -> Result<SslOpts> {
     // It uses the process's provider, and would panic without one in a build that has a second. An installed one stays.
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the provider that is built")]
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = crypto_provider().install_default();
     let only_given_roots = SslOpts::default().with_disable_built_in_roots(true);
     if let Some(path) = &options.root_certificate {
         // For its errors, which name the file and do not quote it.
@@ -174,8 +173,6 @@ fn ssl_options(options: &ConnectOptions) -> Result<SslOpts> {
     if options.ssl_mode == SslMode::Preferred {
         return Ok(SslOpts::default().with_danger_accept_invalid_certs(true));
     }
-    // One certificate that cannot be parsed would fail the connection.
-    let mut system = rustls_native_certs::load_native_certs().certs;
-    system.retain(|certificate| RootCertStore::empty().add(certificate.clone()).is_ok());
+    let system = system_certificates();
     Ok(only_given_roots.with_root_certs(system.iter().map(|certificate| certificate.to_vec().into()).collect()))
 }

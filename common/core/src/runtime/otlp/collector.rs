@@ -2,7 +2,6 @@
 use std::{
     error::Error as StdError,
     iter::successors,
-    path::Path,
     sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
@@ -17,10 +16,7 @@ use opentelemetry_proto::tonic::collector::{
 };
 use parking_lot::Mutex;
 use prost::Message;
-use rustls::{
-    RootCertStore,
-    pki_types::{CertificateDer, pem::PemObject},
-};
+use rustls::RootCertStore;
 use tonic::{Code, Extensions, Request, Status, metadata::MetadataMap, transport::Channel};
 
 use super::options::Target;
@@ -192,25 +188,9 @@ fn channel(target: &Target) -> Result<Channel> {
 }
 
 fn client(target: &Target) -> Result<reqwest::Client> {
-    let roots = if target.url.scheme() == "https" {
-        target.ca.as_deref().map(roots_in).transpose()?
-    } else {
-        Some(RootCertStore::empty())
-    };
+    let is_tls = target.url.scheme() == "https";
+    let roots = if is_tls { tls::trusted_roots(target.ca.as_deref())? } else { RootCertStore::empty() };
     // The headers are credentials for this host only.
-    let builder = tls::http_client_builder(roots)?.redirect(reqwest::redirect::Policy::none()).no_proxy();
+    let builder = tls::http_client_builder(Some(roots))?.redirect(reqwest::redirect::Policy::none()).no_proxy();
     builder.build().map_err(|e| Error::invalid(format!("cannot set up the OTLP client: {}", Failure::from(e).cause)))
-}
-
-fn roots_in(path: &Path) -> Result<RootCertStore> {
-    let pem = std::fs::read(path).map_err(|e| Error::invalid(format!("cannot read {}: {e}", path.display())))?;
-    let certificates = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>().unwrap_or_default();
-    if certificates.is_empty() {
-        return Err(Error::invalid(format!("{}: the file has no certificate in PEM format", path.display())));
-    }
-    let mut roots = RootCertStore::empty();
-    for certificate in certificates {
-        roots.add(certificate).map_err(|e| Error::invalid(format!("cannot set up the OTLP client: {e}")))?;
-    }
-    Ok(roots)
 }

@@ -11,7 +11,7 @@ use std::{
 use futures::future::BoxFuture;
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::ClientConfig;
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
     net::TcpStream,
@@ -23,10 +23,10 @@ use tonic::transport::{ClientTlsConfig, Endpoint};
 
 use super::{
     failure::{Throttle, of_handshake},
-    pem::PemFile,
     setup::{Tls, installed},
     socket::buffered,
     tcp::{connect_tcp, host},
+    trust::trusted_roots,
     verifier::node_name,
 };
 use crate::runtime::error::{Error, Result};
@@ -48,20 +48,11 @@ pub fn client_endpoint(endpoint: Endpoint, ca: Option<&Path>) -> Result<Endpoint
     if endpoint.uri().scheme_str() != Some("https") {
         return Err(Error::invalid(format!("TLS needs an https:// address, not {}", endpoint.uri())));
     }
-    let roots = match ca {
-        Some(path) => PemFile::read(path)?.roots()?,
-        None => system_roots()?,
-    };
-    Ok(endpoint.tls_config(ClientTlsConfig::new().trust_anchors(roots.roots).timeout(CLIENT_HANDSHAKE_TIMEOUT))?)
-}
-
-fn system_roots() -> Result<RootCertStore> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    let roots = trusted_roots(ca)?;
     if roots.is_empty() {
         return Err(Error::invalid("this system has no trusted CAs: give the cluster's ca.crt"));
     }
-    Ok(roots)
+    Ok(endpoint.tls_config(ClientTlsConfig::new().trust_anchors(roots.roots).timeout(CLIENT_HANDSHAKE_TIMEOUT))?)
 }
 
 /// Connects a channel to another node, each time with the current certificates.

@@ -2,9 +2,9 @@
 use std::sync::Arc;
 
 use rustls::{
-    CipherSuite, ClientConfig, ServerConfig,
+    ClientConfig, ServerConfig,
     client::{Resumption, WebPkiServerVerifier, danger::ServerCertVerifier},
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     pki_types::UnixTime,
     server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
     sign::{CertifiedKey, SingleCertAndKey},
@@ -15,6 +15,7 @@ use super::{
     NODE_NAME,
     failure::describe,
     pem::PemFile,
+    trust::crypto_provider,
     verifier::{NodeVerifier, node_name},
 };
 use crate::runtime::error::{Error, Result};
@@ -107,12 +108,8 @@ impl Node {
     }
 }
 
-/// Prefers the fastest cipher, since every shuffled row passes through it.
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the provider that is built")]
-    let mut provider = ring::default_provider();
-    provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
-    Arc::new(provider)
+    Arc::new(crypto_provider())
 }
 
 fn key_pair(certificate: &PemFile, key: &PemFile) -> Result<Arc<SingleCertAndKey>> {

@@ -2,11 +2,9 @@
 use std::sync::Arc;
 
 use reqwest::{Client, ClientBuilder};
-use rustls::{
-    ClientConfig, RootCertStore,
-    crypto::{CryptoProvider, ring},
-};
+use rustls::{ClientConfig, RootCertStore, crypto::CryptoProvider};
 
+use super::trust::{crypto_provider, trusted_roots};
 use crate::runtime::error::{Error, Result};
 
 /// Begins a client that trusts `roots`, or else the system's CAs. The builder's own TLS methods have no effect on it.
@@ -17,14 +15,9 @@ use crate::runtime::error::{Error, Result};
 /// # Errors
 /// The process has installed a provider that has no usable cipher suite.
 pub fn http_client_builder(roots: Option<RootCertStore>) -> Result<ClientBuilder> {
-    let roots = roots.unwrap_or_else(|| {
-        let mut system = RootCertStore::empty();
-        system.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        system
-    });
+    let roots = roots.map_or_else(|| trusted_roots(None), Ok)?;
     // Installing one is left to the program, which may use this crate as a library.
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the provider that is built")]
-    let provider = CryptoProvider::get_default().map_or_else(|| Arc::new(ring::default_provider()), Arc::clone);
+    let provider = CryptoProvider::get_default().map_or_else(|| Arc::new(crypto_provider()), Arc::clone);
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| Error::internal(format!("set up TLS: {error}")))?

@@ -17,13 +17,17 @@ mod reload;
 mod setup;
 mod socket;
 mod tcp;
+mod trust;
 mod verifier;
 
 pub(crate) use self::connect::NodeConnector;
 #[doc(hidden)]
 pub use self::{
-    channel_binding::server_end_point, http_client::http_client_builder, listener::admit_postgres_plaintext,
+    channel_binding::server_end_point,
+    http_client::http_client_builder,
+    listener::admit_postgres_plaintext,
     tcp::connect_tcp,
+    trust::{crypto_provider, system_certificates, trusted_roots},
 };
 pub use self::{
     connect::client_endpoint,

@@ -85,8 +85,7 @@ impl Server {
             ensure!(output.status.success(), "{output:?}");
         }
         let chain = vec![CertificateDer::from_pem_file(dir.join("server.crt"))?];
-        #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the provider that is built")]
-        let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(ancho_core::tls::crypto_provider()))
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_single_cert(chain, PrivateKeyDer::from_pem_file(dir.join("server.key"))?)?;

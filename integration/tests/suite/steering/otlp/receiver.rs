@@ -135,8 +135,7 @@ impl Receiver {
         let mut server = Server::builder().accept_http1(true);
         if let Some(dir) = tls {
             // Another test may have installed it.
-            #[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the provider that is built")]
-            let _ = rustls::crypto::ring::default_provider().install_default();
+            let _ = ancho_core::tls::crypto_provider().install_default();
             let identity = Identity::from_pem(fs::read(dir.join(CERTIFICATE_FILE))?, fs::read(dir.join(KEY_FILE))?);
             server = server.tls_config(ServerTlsConfig::new().identity(identity))?;
         }
