@@ -1,5 +1,6 @@
 //! The public keys of an identity provider: read from a JSON Web Key Set, cached, and read again at a bounded rate.
 use std::{
+    ops::RangeInclusive,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -8,7 +9,7 @@ use ancho_common::{
     error::{Error, Result},
     tls::http_client_builder,
 };
-use jsonwebtoken::{Algorithm, DecodingKey};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
 use parking_lot::Mutex;
 use serde_json::Value;
 use url::{Host, Url};
@@ -21,6 +22,9 @@ const MAX_AGE: Duration = Duration::from_secs(300);
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_BYTES: usize = 1 << 20;
+/// 2048 to 8192 bits.
+const RSA_MODULUS_BYTES: RangeInclusive<usize> = 256..=1024;
+const ED25519_KEY_BYTES: usize = 32;
 
 const RSA: &[Algorithm] =
     &[Algorithm::RS256, Algorithm::RS384, Algorithm::RS512, Algorithm::PS256, Algorithm::PS384, Algorithm::PS512];
@@ -33,7 +37,7 @@ struct Key {
 }
 
 impl Key {
-    /// `None` for shared secrets, keys for encryption, and kinds that are not supported.
+    /// `None` for shared secrets, keys for encryption, weak or malformed keys, and kinds that are not supported.
     fn of(jwk: &Value) -> Option<Self> {
         let field = |name: &str| jwk.get(name).and_then(Value::as_str);
         let number = |name: &str| field(name).map(|text| text.trim_end_matches('='));
@@ -48,8 +52,19 @@ impl Key {
         if let Some(only) = field("alg") {
             algorithms.retain(|algorithm| only.parse::<Algorithm>().is_ok_and(|only| only == *algorithm));
         }
-        let is_usable = !algorithms.is_empty() && field("use").is_none_or(|purpose| purpose == "sig");
+        let is_usable = !algorithms.is_empty() && field("use").is_none_or(|purpose| purpose == "sig") && is_valid(&key);
         is_usable.then(|| Self { id: field("kid").map(str::to_owned), algorithms, key })
+    }
+}
+
+/// The library accepts RSA keys of 1024 bits, and panics on a short Ed25519 key.
+fn is_valid(key: &DecodingKey) -> bool {
+    let is_minimal = |number: &[u8]| number.first().is_some_and(|byte| *byte != 0);
+    match key.kind() {
+        DecodingKeyKind::RsaModulusExponent { n, e } => {
+            RSA_MODULUS_BYTES.contains(&n.len()) && is_minimal(n) && is_minimal(e)
+        }
+        DecodingKeyKind::SecretOrDer(bytes) => key.family() != AlgorithmFamily::Ed || bytes.len() == ED25519_KEY_BYTES,
     }
 }
 
@@ -78,7 +93,7 @@ impl Jwks {
                 let wrong = |why: &str| Error::invalid(format!("cannot use the JWKS {}: {why}", path.display()));
                 let keys = read(&source).await.map_err(|why| wrong(&why))?;
                 if keys.is_empty() {
-                    return Err(wrong("it has no RSA, P-256, P-384 or Ed25519 key for signatures"));
+                    return Err(wrong("it has no RSA (2048 to 8192 bits), P-256, P-384 or Ed25519 key for signatures"));
                 }
                 Some((keys, Instant::now()))
             }
@@ -175,18 +190,32 @@ mod tests {
 
     use super::*;
 
+    /// Of 2064 bits, all set.
+    fn modulus() -> String {
+        "_".repeat(344)
+    }
+
     #[test]
     fn only_public_keys_for_signatures_are_used() {
         let set = json!({ "keys": [
             { "kid": "secret", "kty": "oct", "k": "AQAB" },
-            { "kid": "encrypts", "kty": "RSA", "use": "enc", "n": "AQAB", "e": "AQAB" },
-            { "kid": "hmac", "kty": "RSA", "alg": "HS256", "n": "AQAB", "e": "AQAB" },
-            { "kid": "good", "kty": "RSA", "alg": "PS256", "n": "AQAB", "e": "AQAB" },
+            { "kid": "encrypts", "kty": "RSA", "use": "enc", "n": modulus(), "e": "AQAB" },
+            { "kid": "hmac", "kty": "RSA", "alg": "HS256", "n": modulus(), "e": "AQAB" },
+            { "kid": "weak", "kty": "RSA", "n": "AQAB", "e": "AQAB" },
+            { "kid": "good", "kty": "RSA", "alg": "PS256", "n": modulus(), "e": "AQAB" },
             7,
         ]});
         let keys = parse(set.to_string().as_bytes()).unwrap();
         let found: Vec<_> = keys.into_iter().map(|key| (key.id.unwrap(), key.algorithms)).collect();
         assert_eq!(found, [("good".to_owned(), vec![Algorithm::PS256])]);
+    }
+
+    #[test]
+    fn an_rsa_key_has_2048_to_8192_bits() {
+        let valid = |modulus: &[u8]| is_valid(&DecodingKey::from_rsa_raw_components(modulus, &[1, 0, 1]));
+        let sizes: [usize; 5] = [0, 1024, 2048, 8192, 16384];
+        assert_eq!(sizes.map(|bits| valid(&vec![0xff; bits / 8])), [false, false, true, true, false]);
+        assert!(!valid(&[[0_u8; 128], [0xff; 128]].concat()));
     }
 
     #[tokio::test]
@@ -201,7 +230,7 @@ mod tests {
                 let mut lines = BufReader::new(&mut socket).lines();
                 while lines.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
                 let id = counter.fetch_add(1, Ordering::SeqCst).to_string();
-                let body = json!({ "keys": [{ "kid": id, "kty": "RSA", "n": "AQAB", "e": "AQAB" }] }).to_string();
+                let body = json!({ "keys": [{ "kid": id, "kty": "RSA", "n": modulus(), "e": "AQAB" }] }).to_string();
                 let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
                 socket.write_all(response.as_bytes()).await.unwrap();
             }

@@ -1,14 +1,12 @@
 //! Verifies the JWTs of an identity provider.
-use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
     identity::{Credential, Identity, JWT_PREFIX, Role},
 };
 use ancho_control::state::MAX_USER_NAME_BYTES;
-use jsonwebtoken::{
-    Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, Validation, errors::ErrorKind as JwtError,
-};
+use jsonwebtoken::{Algorithm, Validation, errors::ErrorKind as JwtError};
 use serde_json::Value;
 
 use super::{jwks::Jwks, options::JwtOptions, tokens};
@@ -18,9 +16,6 @@ use crate::permit::built_in_role;
 const LEEWAY: u64 = 30;
 const MAX_SUBJECT_BYTES: usize = 255;
 const MAX_CLAIMED_ROLES: usize = 1000;
-/// 2048 to 8192 bits.
-const RSA_MODULUS_BYTES: RangeInclusive<usize> = 256..=1024;
-const ED25519_KEY_BYTES: usize = 32;
 
 pub(super) struct JwtVerifier {
     options: JwtOptions,
@@ -47,7 +42,7 @@ impl JwtVerifier {
         validation.validate_nbf = true;
         validation.leeway = LEEWAY;
         let keys = self.keys.candidates(header.kid.as_deref(), header.alg).await?;
-        for key in keys.iter().filter(|key| is_sound(key)) {
+        for key in &keys {
             let why = match jsonwebtoken::decode::<Value>(jwt, key, &validation).map_err(|error| error.into_kind()) {
                 Ok(decoded) => return self.identity(&decoded.claims),
                 Err(JwtError::InvalidSignature | JwtError::InvalidEcdsaKey | JwtError::InvalidEddsaKey) => continue,
@@ -76,17 +71,6 @@ impl JwtVerifier {
         }
         let user = Identity { id: name.clone(), name, role: role(claims, claim), credential: Credential::External };
         Ok(user.claiming(groups))
-    }
-}
-
-/// The library accepts RSA keys of 1024 bits, and panics on a short Ed25519 key.
-fn is_sound(key: &DecodingKey) -> bool {
-    let is_minimal = |number: &[u8]| number.first().is_some_and(|byte| *byte != 0);
-    match key.kind() {
-        DecodingKeyKind::RsaModulusExponent { n, e } => {
-            RSA_MODULUS_BYTES.contains(&n.len()) && is_minimal(n) && is_minimal(e)
-        }
-        DecodingKeyKind::SecretOrDer(bytes) => key.family() != AlgorithmFamily::Ed || bytes.len() == ED25519_KEY_BYTES,
     }
 }
 
@@ -162,14 +146,6 @@ mod tests {
         assert_eq!(verifier.verify(&by_point).await, Err(rejected("is not signed by a known key")));
         let [header, claims] = [json!({ "alg": "none" }), good].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
         assert_eq!(verifier.verify(&format!("{header}.{claims}.")).await, Err(tokens::invalid()));
-    }
-
-    #[test]
-    fn an_rsa_key_has_2048_to_8192_bits() {
-        let sound = |modulus: &[u8]| is_sound(&DecodingKey::from_rsa_raw_components(modulus, &[1, 0, 1]));
-        let sizes: [usize; 5] = [0, 1024, 2048, 8192, 16384];
-        assert_eq!(sizes.map(|bits| sound(&vec![0xff; bits / 8])), [false, false, true, true, false]);
-        assert!(!sound(&[[0_u8; 128], [0xff; 128]].concat()));
     }
 
     #[test]
