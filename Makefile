@@ -61,7 +61,10 @@ build-tests test test-crate test-full test-ignored test-history nightly docs: ex
 endif
 lint-rust: export RUSTC_WORKSPACE_WRAPPER = $(LINTER)
 
-PYTHON := python$(shell cat .python-version)
+PYTHON_VERSION := $(shell cat .python-version)
+PYTHON := python$(PYTHON_VERSION)
+# $(call venv,DIRECTORY,REQUIREMENTS_FILE). The tests use the same directories.
+venv = benchmarks/python/venv.sh $(PYTHON_VERSION) "$(1)" "$$(cat $(2))"
 
 DEMO_ARGS ?=
 TEST_ARGS ?=
@@ -162,14 +165,14 @@ serve-manual: manual
 API_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/rust-api
 .PHONY: api
 api: setup-python
-	@.ci/venv "$(API_VENV)" integration/python/rust_api/requirements.txt
+	@$(call venv,$(API_VENV),integration/python/rust_api/requirements.txt)
 	cd integration/python && "$(API_VENV)/bin/python" -B -m rust_api update e145004 5bc81ce6 ca846580
 
 # Rewrites the expected rows of the SQL corpus from DuckDB and PostgreSQL; see integration/sql/README.md.
-CORPUS_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/python-corpus
+CORPUS_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/python
 .PHONY: corpus
 corpus: setup-python
-	@.ci/venv "$(CORPUS_VENV)" benchmarks/python/requirements.txt
+	@$(call venv,$(CORPUS_VENV),benchmarks/python/requirements.txt)
 	cd integration/python && "$(CORPUS_VENV)/bin/python" -B -m oracle regenerate $(FILES)
 
 # Checks generated SQL on a cluster of its own (SEED=1 STATEMENTS=20000, or ONLY=17); see integration/python/generator/README.md.
@@ -177,7 +180,7 @@ SEED ?= 1
 STATEMENTS ?= 20000
 .PHONY: fuzz-sql
 fuzz-sql: build-tests
-	@.ci/venv "$(CORPUS_VENV)" benchmarks/python/requirements.txt
+	@$(call venv,$(CORPUS_VENV),benchmarks/python/requirements.txt)
 	cd integration/python && "$(CORPUS_VENV)/bin/python" -B -m generator --binary "$(abspath $(CARGO_TARGET_DIR)/$(TEST_PROFILE)/ancho)" \
 	  --seed $(SEED) --statements $(STATEMENTS) $(if $(ONLY),--only $(ONLY)) $(if $(RELAYOUTS),--relayouts) $(if $(JOINS),--joins) \
 	  $(if $(OPERATORS),--operators)

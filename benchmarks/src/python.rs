@@ -1,11 +1,11 @@
 //! The virtual environment with the pinned Python packages: DuckDB as a peer, and the ADBC Flight
 //! SQL driver for tests with a real client.
 
-use anyhow::{Context, bail};
+use anyhow::{Context, ensure};
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
 /// The packages, with exact versions.
 pub(crate) const REQUIREMENTS: &str = include_str!("../python/requirements.txt");
@@ -13,8 +13,8 @@ pub(crate) const REQUIREMENTS: &str = include_str!("../python/requirements.txt")
 /// The project's Python, as `major.minor`.
 const VERSION: &str = include_str!("../../.python-version").trim_ascii();
 
-/// File in the environment that holds the Python version and the requirements it was made from.
-const STAMP: &str = "ancho-requirements.txt";
+/// Makes the environments, also for `make`.
+const SCRIPT: &str = include_str!("../python/venv.sh");
 
 /// A Python interpreter that can import the pinned packages.
 #[derive(Debug, Clone)]
@@ -48,17 +48,11 @@ impl PythonEnv {
 
     fn ensure_in(dir: &Path, requirements: &str) -> anyhow::Result<Self> {
         let _lock = lock_beside(dir)?;
-        let python = dir.join("bin/python");
-        let stamp = dir.join(STAMP);
-        let version = version_for(requirements);
-        let made_from = format!("# Python {version}\n{requirements}");
-        let current = fs::read_to_string(&stamp).is_ok_and(|text| text == made_from);
-        if !(current && python.is_file()) {
-            create(version, dir)?;
-            install(dir, &python, requirements)?;
-            fs::write(&stamp, made_from).with_context(|| format!("write {}", stamp.display()))?;
-        }
-        Ok(Self { python })
+        let mut script = Command::new("sh");
+        script.args(["-c", SCRIPT, "venv.sh", version_for(requirements)]).arg(dir).arg(requirements);
+        let output = script.output().context("run sh to make a Python environment")?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
+        Ok(Self { python: dir.join("bin/python") })
     }
 
     /// Uses an interpreter that has the packages already.
@@ -95,51 +89,15 @@ fn version_for(requirements: &str) -> &str {
     requirements.lines().find_map(|line| line.strip_prefix("# python: ")).unwrap_or(VERSION)
 }
 
-fn create(version: &str, dir: &Path) -> anyhow::Result<()> {
-    let interpreter = format!("python{version}");
-    let mut command = Command::new(&interpreter);
-    // pyenv reads `.python-version` only inside the checkout.
-    command.env("PYENV_VERSION", version).args(["-m", "venv", "--clear"]).arg(dir);
-    let failure = match command.output() {
-        Ok(output) if output.status.success() => return Ok(()),
-        Ok(output) => said(&output),
-        Err(error) => error.to_string(),
-    };
-    bail!(
-        "install Python {version} with its venv module, as {interpreter} on the PATH \
-         (for example: pyenv install {version}); {interpreter} -m venv {} failed: {failure}",
-        dir.display()
-    )
-}
-
-fn install(dir: &Path, python: &Path, packages: &str) -> anyhow::Result<()> {
-    let requirements = dir.join("requirements.txt");
-    fs::write(&requirements, packages).with_context(|| format!("write {}", requirements.display()))?;
-    let output = Command::new(python)
-        .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r"])
-        .arg(&requirements)
-        .output()
-        .with_context(|| format!("run pip with {}", python.display()))?;
-    if !output.status.success() {
-        bail!("pip could not install the packages of {}: {}", requirements.display(), said(&output));
-    }
-    Ok(())
-}
-
-fn said(output: &Output) -> String {
-    let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
-    text.push_str(&String::from_utf8_lossy(&output.stderr));
-    text.trim().to_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_missing_interpreter_is_named_with_its_version() {
-        let error = create("0.1", Path::new("unused")).expect_err("not there");
-        assert!(error.to_string().starts_with("install Python 0.1 with its venv module"), "{error}");
+        let parent = tempfile::tempdir().expect("a directory");
+        let error = PythonEnv::ensure_in(&parent.path().join("env"), "# python: 0.1\n").expect_err("not there");
+        assert!(error.to_string().contains("install Python 0.1 with its venv module"), "{error}");
     }
 
     #[test]

@@ -5,6 +5,11 @@ use ancho_benchmarks::python::PythonEnv;
 use anyhow::ensure;
 use tokio::process::Command;
 
+/// The project's Python, for programs that need no package. With pyenv, they must run inside the checkout.
+pub(crate) fn interpreter() -> String {
+    format!("python{}", include_str!("../../../.python-version").trim())
+}
+
 /// Runs a module of `python/`. Its output goes straight to the test's, so that a run that hangs shows its findings.
 pub(crate) async fn python(arguments: &[&str]) -> anyhow::Result<()> {
     let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await??;

@@ -82,8 +82,7 @@ mod full {
             admin.update(&format!("CREATE USER ann PASSWORD '{JAVA_PASSWORD}' ROLE write")).await?;
             let key = first_column(&admin.query("CREATE API KEY reports FOR ann").await?)?.concat();
 
-            let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await??.python;
-            let mut script = Command::new(python);
+            let mut script = Command::new(crate::python::interpreter());
             script.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("python")).args(["-B", "-m", "flight_jdbc"]);
             script.arg(cluster.ca_path()).arg(cluster.flight_url(0));
             script.env("ANCHO_USER", "ann").env("ANCHO_PASSWORD", JAVA_PASSWORD).env("ANCHO_TOKEN", key);

@@ -1,13 +1,12 @@
 //! A filtered test run builds only what it runs, from the dependencies that a run of all tests builds.
 use std::{env, process::Command};
 
-use ancho_benchmarks::python::PythonEnv;
-
 use super::root;
+use crate::python::interpreter;
 
 #[test]
 fn a_filter_selects_the_targets_of_its_tests() {
-    let status = Command::new(PythonEnv::ensure(None).unwrap().python)
+    let status = Command::new(interpreter())
         .args(["-B", "-m", "unittest", "discover", "--start-directory", ".ci/runner"])
         .env("ANCHO_SUITE", env::current_exe().unwrap())
         .current_dir(root())

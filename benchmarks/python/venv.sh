@@ -1,0 +1,23 @@
+#!/bin/sh
+# Makes a virtual environment with these packages, unless it is there already. The binary embeds this script.
+#
+#   venv.sh PYTHON_VERSION DIRECTORY TEXT_OF_THE_REQUIREMENTS
+set -eu
+
+version="$1" venv="$2"
+requirements="$(printf '# Python %s\n%s' "$version" "$3")"
+[ -x "$venv/bin/python" ] && [ "$(cat "$venv/installed.txt" 2>/dev/null)" = "$requirements" ] && exit 0
+
+fail() {
+    echo "$1" >&2
+    exit 1
+}
+
+echo "Installing Python packages into $venv" >&2
+# pyenv reads .python-version only inside the checkout.
+PYENV_VERSION="$version" "python$version" -m venv --clear -- "$venv" >&2 ||
+    fail "install Python $version with its venv module, as python$version on the PATH (for example: pyenv install $version)"
+printf '%s\n' "$requirements" >"$venv/requirements.txt"
+"$venv/bin/python" -m pip install --quiet --disable-pip-version-check -r "$venv/requirements.txt" >&2 ||
+    fail "pip could not install the packages of $venv/requirements.txt"
+mv "$venv/requirements.txt" "$venv/installed.txt"
