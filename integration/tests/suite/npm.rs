@@ -20,7 +20,7 @@ pub(crate) fn install(packages: &str, file: &str) -> anyhow::Result<PathBuf> {
         let mut npm = Command::new("npm");
         npm.args(["install", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"]);
         npm.args(packages.split(' ')).arg("--prefix").arg(&dir);
-        let output = npm.output().context("run npm: the test needs Node.js and npm (Debian: apt-get install npm)")?;
+        let output = npm.output().context("run npm: the test needs Node.js 26 and npm")?;
         ensure!(output.status.success(), "npm cannot install {packages}: {}", String::from_utf8_lossy(&output.stderr));
         fs::write(stamp, packages)?;
     }
