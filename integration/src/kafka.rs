@@ -123,6 +123,12 @@ impl Kafka {
         self.run(json!({"command": "create", "topic": topic, "partitions": partitions})).await
     }
 
+    /// Makes the mock a broker without topic IDs, so that a new topic can stand for one that a stored table has read.
+    #[doc(hidden)]
+    pub async fn omit_topic_ids(&mut self) -> Result<()> {
+        self.run(json!({"command": "omit_topic_ids"})).await
+    }
+
     /// Deletes a topic.
     pub async fn delete(&mut self, topic: &str) -> Result<()> {
         self.run(json!({"command": "delete", "topic": topic})).await

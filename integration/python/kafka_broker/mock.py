@@ -4,6 +4,8 @@ import ctypes
 from importlib.metadata import files
 
 PRODUCER = 0
+# The last versions of Fetch and Metadata that name topics, by the key of the request.
+LAST_WITHOUT_IDS = {1: 12, 3: 9}
 
 
 class MockCluster:
@@ -24,6 +26,10 @@ class MockCluster:
 
     def create(self, topic: str, partitions: int) -> None:
         check(self.library.rd_kafka_mock_topic_create(self.cluster, topic.encode(), partitions, 1))
+
+    def omit_topic_ids(self) -> None:
+        for api, version in LAST_WITHOUT_IDS.items():
+            check(self.library.rd_kafka_mock_set_apiversion(self.cluster, api, 0, version))
 
     def delete(self, topic: str) -> None:
         check(self.library.rd_kafka_mock_topic_delete(self.cluster, topic.encode()))

@@ -27,6 +27,7 @@ pub const FIRST: &str = "e145004";
 pub const SECOND: &str = "5bc81ce6";
 pub const THIRD: &str = "ca846580";
 pub const THIRD_COPY: &str = "ca846580/restored_copy";
+pub const FOURTH: &str = "version_4";
 
 pub fn stored(name: &str) -> PathBuf {
     stored_by(FIRST, name)

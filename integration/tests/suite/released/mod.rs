@@ -2,6 +2,7 @@
 mod dataset;
 mod finalize;
 pub(crate) mod fixture;
+mod fourth;
 mod restored_copy;
 mod second;
 mod service;
@@ -18,7 +19,7 @@ use std::{
 use ancho_integration::{gate, run, turns};
 use anyhow::ensure;
 
-use self::fixture::{Fixture, SECOND, THIRD, THIRD_COPY};
+use self::fixture::{FOURTH, Fixture, SECOND, THIRD, THIRD_COPY};
 
 const EXECUTORS: [&str; 2] = ["executor-1", "executor-2"];
 
@@ -119,8 +120,9 @@ fn every_row_comes_back_from_snapshots_and_journals() {
 #[test]
 fn the_archive_names_no_path_of_one_machine() {
     with_fixture(|fixture| {
-        let (second, third, copy) = (Fixture::of(SECOND)?, Fixture::of(THIRD)?, Fixture::of(THIRD_COPY)?);
-        for file in [fixture.files("")?, second.files("")?, third.files("")?, copy.files("")?].concat() {
+        let later = [SECOND, THIRD, THIRD_COPY, FOURTH].map(Fixture::of).into_iter().collect::<Result<Vec<_>, _>>()?;
+        let files = later.iter().chain([fixture]).map(|one| one.files("")).collect::<Result<Vec<_>, _>>()?;
+        for file in files.concat() {
             let bytes = fs::read(&file)?;
             let text = String::from_utf8_lossy(&bytes);
             // Written in two parts, or this file would name them.
