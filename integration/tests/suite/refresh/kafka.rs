@@ -16,7 +16,7 @@ use crate::loading::integer;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-fn spec(kafka: &Kafka, topic: &str, params: &str, rest: &str) -> String {
+pub(crate) fn spec(kafka: &Kafka, topic: &str, params: &str, rest: &str) -> String {
     let broker = format!("kafka_bootstrap_servers: '{}', kafka_security_protocol: PLAINTEXT", kafka.address());
     format!("datasets: [{{from: 'kafka:{topic}', name: {topic}, params: {{{broker}, {params}}}, {rest}}}]")
 }
@@ -27,7 +27,7 @@ fn message(topic: &str, partition: i32, key: i32, value: Option<&str>) -> Messag
 }
 
 /// Messages with these numbers, spread over two partitions.
-fn numbered(topic: &str, numbers: std::ops::Range<i32>) -> Vec<Message> {
+pub(crate) fn numbered(topic: &str, numbers: std::ops::Range<i32>) -> Vec<Message> {
     numbers.map(|n| message(topic, n % 2, n, Some(&json!({"n": n}).to_string()))).collect()
 }
 

@@ -11,7 +11,7 @@ mod http;
 mod in_transactions;
 mod incremental;
 mod indexes;
-mod kafka;
+pub(crate) mod kafka;
 mod kafka_messages;
 mod lake;
 mod loads;

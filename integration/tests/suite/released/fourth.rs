@@ -1,12 +1,9 @@
 //! A stored cluster of version 4, with a topic's table, a view in buckets of its hash, and the sketches of JSON paths.
-use ancho_integration::{
-    kafka::{Kafka, Message},
-    run, turns,
-};
+use ancho_integration::{kafka::Kafka, run, turns};
 use anyhow::{Context, ensure};
-use serde_json::{Map, json};
 
 use super::fixture::{FOURTH, Fixture};
+use crate::refresh::kafka::{numbered, spec};
 
 fn the_view_follows_its_table(fixture: &Fixture) -> anyhow::Result<()> {
     let layout = "SELECT partition_by, partitions FROM system.tables WHERE table_name = 'v'";
@@ -35,10 +32,9 @@ fn paths_have_their_distinct_counts(fixture: &Fixture) -> anyhow::Result<()> {
 }
 
 /// The table began after the messages 0 to 5, so reading the topic again must leave them out.
-fn the_topic_is_read_again_from_its_first_position(fixture: &Fixture, broker: &str) -> anyhow::Result<()> {
+fn the_topic_is_read_again_from_its_first_position(fixture: &Fixture, spec: &str) -> anyhow::Result<()> {
     fixture.wait_for("SELECT n FROM late", &["6"])?;
-    let params = format!("kafka_bootstrap_servers: '{broker}', kafka_security_protocol: PLAINTEXT");
-    fixture.write("spec.yaml", &format!("datasets: [{{name: late, from: 'kafka:late', params: {{{params}}}}}]"))?;
+    fixture.write("spec.yaml", spec)?;
     fixture.ancho(&["apply", "-f", &fixture.dir().join("spec.yaml").display().to_string()])?;
     fixture.wait_for("SELECT n FROM late ORDER BY n", &["6", "7"])?;
     fixture.sql("INSERT OVERWRITE late SELECT * FROM late WHERE n = 7")?;
@@ -52,12 +48,8 @@ fn its_view_its_paths_and_its_topic_go_on() {
         let mut kafka = Kafka::start(None).await?;
         kafka.omit_topic_ids().await?;
         kafka.create("late", 2).await?;
-        let message = |n: i32| {
-            let value = Some(json!({"n": n}).to_string());
-            Message { topic: "late".to_owned(), partition: n % 2, key: None, value, headers: Map::new() }
-        };
-        kafka.produce(&Vec::from_iter((0..8).map(message))).await?;
-        let broker = kafka.address().to_owned();
+        kafka.produce(&numbered("late", 0..8)).await?;
+        let spec = spec(&kafka, "late", "", "");
         tokio::task::spawn_blocking(move || {
             let mut fixture = Fixture::of(FOURTH)?;
             // As when it was written. By the default, the view is small enough for one partition.
@@ -65,7 +57,7 @@ fn its_view_its_paths_and_its_topic_go_on() {
             fixture.up()?;
             the_view_follows_its_table(&fixture)?;
             paths_have_their_distinct_counts(&fixture)?;
-            the_topic_is_read_again_from_its_first_position(&fixture, &broker)
+            the_topic_is_read_again_from_its_first_position(&fixture, &spec)
         })
         .await?
     });
