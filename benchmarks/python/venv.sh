@@ -6,6 +6,11 @@ set -eu
 
 version="$1" venv="$2"
 requirements="$(printf '# Python %s\n%s' "$version" "$3")"
+
+# Of two processes that want the same environment, the second waits.
+mkdir -p -- "$(dirname -- "$venv")"
+exec 9>"${venv%/}.lock"
+if command -v flock >/dev/null; then flock 9; fi
 [ -x "$venv/bin/python" ] && [ "$(cat "$venv/installed.txt" 2>/dev/null)" = "$requirements" ] && exit 0
 
 fail() {
@@ -13,11 +18,12 @@ fail() {
     exit 1
 }
 
-echo "Installing Python packages into $venv" >&2
+# On standard output, so that an error begins with its cause.
+echo "Installing Python packages into $venv"
 # pyenv reads .python-version only inside the checkout.
-PYENV_VERSION="$version" "python$version" -m venv --clear -- "$venv" >&2 ||
-    fail "install Python $version with its venv module, as python$version on the PATH (for example: pyenv install $version)"
+said="$(PYENV_VERSION="$version" "python$version" -m venv --clear -- "$venv" 2>&1)" ||
+    fail "install Python $version with its venv module, as python$version on the PATH (for example: pyenv install $version): $said"
 printf '%s\n' "$requirements" >"$venv/requirements.txt"
-"$venv/bin/python" -m pip install --quiet --disable-pip-version-check -r "$venv/requirements.txt" >&2 ||
-    fail "pip could not install the packages of $venv/requirements.txt"
+said="$("$venv/bin/python" -m pip install --quiet --disable-pip-version-check -r "$venv/requirements.txt" 2>&1)" ||
+    fail "pip could not install the packages of $venv/requirements.txt: $said"
 mv "$venv/requirements.txt" "$venv/installed.txt"

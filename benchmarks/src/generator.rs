@@ -1,6 +1,6 @@
 //! Tables that a Python script writes, once per folder.
 
-use crate::python::{PythonEnv, lock_beside};
+use crate::python::PythonEnv;
 use anyhow::{Context, ensure};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -82,4 +82,14 @@ impl Generator {
 
 fn remove(dir: &Path) -> anyhow::Result<()> {
     fs::remove_dir_all(dir).with_context(|| format!("remove {}", dir.display()))
+}
+
+/// Locks `<dir>.lock` until the file is dropped: of two processes that want to fill `dir`, the second waits.
+pub(crate) fn lock_beside(dir: &Path) -> anyhow::Result<fs::File> {
+    let parent = dir.parent().with_context(|| format!("{} needs a folder above it", dir.display()))?;
+    fs::create_dir_all(parent).with_context(|| format!("create {}", parent.display()))?;
+    let path = dir.with_added_extension("lock");
+    let lock = fs::File::create(&path).with_context(|| format!("create {}", path.display()))?;
+    lock.lock().with_context(|| format!("lock {}", path.display()))?;
+    Ok(lock)
 }

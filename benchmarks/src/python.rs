@@ -3,7 +3,6 @@
 
 use anyhow::{Context, ensure};
 use std::env;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -47,7 +46,6 @@ impl PythonEnv {
     }
 
     fn ensure_in(dir: &Path, requirements: &str) -> anyhow::Result<Self> {
-        let _lock = lock_beside(dir)?;
         let mut script = Command::new("sh");
         script.args(["-c", SCRIPT, "venv.sh", version_for(requirements)]).arg(dir).arg(requirements);
         let output = script.output().context("run sh to make a Python environment")?;
@@ -59,16 +57,6 @@ impl PythonEnv {
     pub fn existing(python: &Path) -> Self {
         Self { python: python.to_owned() }
     }
-}
-
-/// Locks `<dir>.lock` until the file is dropped: of two processes that want to fill `dir`, the second waits.
-pub(crate) fn lock_beside(dir: &Path) -> anyhow::Result<fs::File> {
-    let parent = dir.parent().with_context(|| format!("{} needs a folder above it", dir.display()))?;
-    fs::create_dir_all(parent).with_context(|| format!("create {}", parent.display()))?;
-    let path = dir.with_added_extension("lock");
-    let lock = fs::File::create(&path).with_context(|| format!("create {}", path.display()))?;
-    lock.lock().with_context(|| format!("lock {}", path.display()))?;
-    Ok(lock)
 }
 
 /// The lines of a requirements file that name packages.
@@ -97,7 +85,7 @@ mod tests {
     fn a_missing_interpreter_is_named_with_its_version() {
         let parent = tempfile::tempdir().expect("a directory");
         let error = PythonEnv::ensure_in(&parent.path().join("env"), "# python: 0.1\n").expect_err("not there");
-        assert!(error.to_string().contains("install Python 0.1 with its venv module"), "{error}");
+        assert!(error.to_string().starts_with("install Python 0.1 with its venv module"), "{error}");
     }
 
     #[test]
