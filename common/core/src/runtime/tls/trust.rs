@@ -28,11 +28,11 @@ pub fn trusted_roots(file: Option<&Path>) -> Result<RootCertStore> {
         return PemFile::read(path)?.roots();
     }
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(system_certificates());
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     Ok(roots)
 }
 
-/// Those of the system's CAs that can be parsed.
+/// Those of the system's CAs that can be parsed, for a driver that fails on any other.
 #[must_use]
 pub fn system_certificates() -> Vec<CertificateDer<'static>> {
     let mut certificates = rustls_native_certs::load_native_certs().certs;
