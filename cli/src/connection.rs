@@ -437,5 +437,6 @@ mod tests {
         let Err(error) = Connection::open("grpc://127.0.0.1:1").await else { panic!("port 1 answers") };
         assert_eq!(error.kind, ErrorKind::Unavailable);
         assert!(error.message.contains("no scheduler answers at grpc://127.0.0.1:1"), "{error}");
+        assert_eq!(error.message.matches("Connection refused").count(), 1, "{error}");
     }
 }

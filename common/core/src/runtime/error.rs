@@ -358,13 +358,15 @@ impl From<tonic::Status> for Error {
 
 impl From<tonic::transport::Error> for Error {
     fn from(error: tonic::transport::Error) -> Self {
-        let mut text = error.to_string();
+        let mut texts = vec![error.to_string()];
         let mut source = std::error::Error::source(&error);
         while let Some(inner) = source {
-            text = format!("{text}: {inner}");
+            texts.push(inner.to_string());
             source = inner.source();
         }
-        Self::unavailable(text)
+        // tonic's wrapper shows the text of its source.
+        texts.dedup();
+        Self::unavailable(texts.join(": "))
     }
 }
 
