@@ -187,7 +187,7 @@ fn chosen(table: &str, chosen: &Chosen) -> String {
 }
 
 fn age(published_ms: u64) -> String {
-    time(Duration::from_secs(now_ms().saturating_sub(published_ms) / 1000))
+    time(Duration::from_millis(now_ms().saturating_sub(published_ms)))
 }
 
 fn print(name: &str, listed: &Listed, out: &mut dyn Write) -> anyhow::Result<()> {
