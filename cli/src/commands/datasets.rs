@@ -49,7 +49,7 @@ fn render(datasets: &[Value]) -> String {
         table.add_row([
             text("name"),
             text("from"),
-            text("refresh_mode"),
+            if dataset["incremental"] == true { "incremental".to_owned() } else { text("refresh_mode") },
             text("status") + activity,
             time("last_refresh"),
             time("next_refresh"),
@@ -79,6 +79,14 @@ mod tests {
         let causes = "\norders: connection refused\norders: it may lack rows";
         for part in ["Error, refreshing", " 2026-01-02 03:04:05 ", "1m01s", causes] {
             assert!(text.contains(part), "{part} is not in\n{text}");
+        }
+    }
+
+    #[test]
+    fn the_mode_of_an_incremental_view_is_not_the_declared_one() {
+        for (incremental, mode) in [(true, " incremental "), (false, " full ")] {
+            let text = render(&[json!({"name": "takings", "refresh_mode": "full", "incremental": incremental})]);
+            assert!(text.contains(mode), "{text}");
         }
     }
 }

@@ -14,6 +14,7 @@ use ancho_integration::{
     run, turns,
 };
 use anyhow::{Context, Result, bail, ensure};
+use serde_json::Value;
 
 use super::loads::{becomes, is};
 
@@ -88,6 +89,12 @@ async fn views_of_a_spec_follow_each_other(client: &Client) -> Result<()> {
     let incremental = "SELECT count(DISTINCT table_name) FROM system.refreshes \
                        WHERE table_name IN ('by_page', 'all_pages') AND mode = 'incremental'";
     becomes(client, incremental, 2).await?;
+    client.update("CREATE MATERIALIZED VIEW one_page AS SELECT page FROM clicks LIMIT 1").await?;
+    let listed: Vec<Value> = serde_json::from_slice(&client.action("ancho.datasets", "").await?)?;
+    for (name, is_incremental) in [("by_page", true), ("one_page", false)] {
+        let view = listed.iter().find(|dataset| dataset["name"] == name).context(name)?;
+        assert_eq!(view["incremental"], is_incremental, "{view}");
+    }
     // The same columns from other states.
     client.apply(&spec.replace("count(*)", "sum(page)")).await?;
     client.update("INSERT INTO clicks VALUES (7)").await?;

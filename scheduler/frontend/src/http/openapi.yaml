@@ -1248,6 +1248,7 @@ components:
         next_refresh: { type: [string, "null"], format: date-time }
         acceleration_enabled: { type: boolean }
         refresh_mode: { type: [string, "null"] }
+        incremental: { type: boolean, description: Whether it is a materialized view that is refreshed incrementally. }
         refreshing: { type: boolean }
         lag_ms: { type: [integer, "null"] }
         commits_apart: { type: boolean }

@@ -16,7 +16,10 @@ use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use serde_json::{Value, json};
 
 use super::{Specs, millis};
-use crate::{context::StatementContext, datasets::queries::graph::Graph};
+use crate::{
+    context::StatementContext,
+    datasets::{checkpoint::Checkpoint, queries::graph::Graph},
+};
 
 /// Times are milliseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
@@ -69,6 +72,7 @@ pub(crate) fn fields(engine: &StatementContext, state: &ClusterState) -> BTreeMa
         let fields = json!({
             "acceleration_enabled": options.accelerated,
             "refresh_mode": options.accelerated.then_some(&spec.acceleration.refresh_mode),
+            "incremental": dataset.table.is_some_and(|table| Checkpoint::of(state, table).basis.is_some()),
             "refreshing": dataset.is_running() || dataset.is_loading,
             "last_refresh": freshness.last_refresh_ms.and_then(rfc3339),
             "next_refresh": freshness.next_refresh_ms.and_then(rfc3339),
