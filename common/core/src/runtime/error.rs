@@ -15,7 +15,7 @@ mod stores;
 mod texts;
 mod variant;
 
-use std::fmt;
+use std::{error::Error as StdError, fmt, iter::successors};
 
 use datafusion::error::DataFusionError;
 use serde::{Deserialize, Serialize};
@@ -356,14 +356,14 @@ impl From<tonic::Status> for Error {
     }
 }
 
+/// The error and its sources. Of several errors the first one is followed; the others are often its consequences.
+pub(crate) fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
+    successors(Some(error), |cause| (*cause).source())
+}
+
 impl From<tonic::transport::Error> for Error {
     fn from(error: tonic::transport::Error) -> Self {
-        let mut texts = vec![error.to_string()];
-        let mut source = std::error::Error::source(&error);
-        while let Some(inner) = source {
-            texts.push(inner.to_string());
-            source = inner.source();
-        }
+        let mut texts: Vec<_> = causes(&error).map(ToString::to_string).collect();
         // tonic's wrapper shows the text of its source.
         texts.dedup();
         Self::unavailable(texts.join(": "))

@@ -1,6 +1,4 @@
 //! What an error of the query engine means to whoever sent the statement: its kind, its condition, and one sentence.
-use std::{error::Error as StdError, iter::successors};
-
 use arrow::error::ArrowError;
 use datafusion::{
     common::{Column, SchemaError},
@@ -9,7 +7,7 @@ use datafusion::{
 };
 
 use super::{
-    Condition, Error, ErrorKind, Refinement, store_kind,
+    Condition, Error, ErrorKind, Refinement, causes, store_kind,
     texts::{self, DECORRELATED, wording},
     variant::{self, Variant},
 };
@@ -36,11 +34,6 @@ impl Error {
     pub fn from_resolved_plan(error: &DataFusionError) -> Self {
         classify(error, true)
     }
-}
-
-/// The error and its sources. Of several errors the first one is followed; the others are often its consequences.
-fn causes(error: &DataFusionError) -> impl Iterator<Item = &(dyn StdError + 'static)> {
-    successors(Some(error as &(dyn StdError + 'static)), |cause| (*cause).source())
 }
 
 fn classify(error: &DataFusionError, resolved: bool) -> Error {

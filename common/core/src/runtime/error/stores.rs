@@ -1,15 +1,15 @@
 //! The kind of an object store's error.
-use std::{error::Error as _, io, iter::successors};
+use std::io;
 
 use object_store::Error as Cause;
 
-use super::{ErrorKind, StoreResponse};
+use super::{ErrorKind, StoreResponse, causes};
 
 /// `Unavailable` only if the store may answer differently next time.
 #[must_use]
 pub fn store_kind(error: &Cause) -> ErrorKind {
     // The errors of a connection are I/O errors too, but of other kinds.
-    let io = successors(error.source(), |cause| (*cause).source()).find_map(|cause| cause.downcast_ref::<io::Error>());
+    let io = causes(error).find_map(|cause| cause.downcast_ref::<io::Error>());
     match (error, io.map(io::Error::kind)) {
         (Cause::NotFound { .. }, _) => ErrorKind::NotFound,
         (Cause::NotSupported { .. } | Cause::NotImplemented { .. }, _) => ErrorKind::Unsupported,

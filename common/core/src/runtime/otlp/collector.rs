@@ -1,7 +1,6 @@
 //! The connection to the collector of one signal, over gRPC or HTTP.
 use std::{
     error::Error as StdError,
-    iter::successors,
     sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
@@ -21,7 +20,7 @@ use tonic::{Code, Extensions, Request, Status, metadata::MetadataMap, transport:
 
 use super::options::Target;
 use crate::runtime::{
-    error::{Error, Result},
+    error::{Error, Result, causes},
     rpc, tls,
 };
 
@@ -61,7 +60,7 @@ pub(super) struct Failure {
 
 impl Failure {
     fn of_transport(error: &(dyn StdError + 'static)) -> Self {
-        let root = successors(Some(error), |error| (*error).source()).last().unwrap_or(error);
+        let root = causes(error).last().unwrap_or(error);
         Self { cause: tls::explain(error).unwrap_or_else(|| root.to_string()), is_transient: true }
     }
 }

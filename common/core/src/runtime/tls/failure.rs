@@ -1,14 +1,16 @@
 //! Says why a handshake failed.
-use std::{error::Error as StdError, io, iter::successors, time::Duration};
+use std::{error::Error as StdError, io, time::Duration};
 
 use parking_lot::Mutex;
 use rustls::{AlertDescription, CertificateError, Error};
 use tokio::time::Instant;
 
+use crate::runtime::error::causes;
+
 /// The cause in plain words, if TLS is behind `error`.
 #[must_use]
 pub fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
-    successors(Some(error), |error| (*error).source())
+    causes(error)
         // `source` of an I/O error skips the error that it wraps.
         .find_map(|error| error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref::<Error>())
         .map(describe)

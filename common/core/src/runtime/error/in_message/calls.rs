@@ -2,11 +2,9 @@
 //!
 //! Between tasks only an error's text travels. So the ends stand at its very start, which no value or identifier reaches.
 //! [`Error::context`] leaves them there.
-use std::{error::Error as StdError, iter::successors};
-
 use tonic::Status;
 
-use crate::runtime::error::{Error, ErrorKind, texts::status};
+use crate::runtime::error::{Error, ErrorKind, causes, texts::status};
 
 const START: &str = "the call from ";
 const TO: &str = " to ";
@@ -28,7 +26,7 @@ impl Error {
         if !lost || Self::from_marked(message).is_some() {
             return None;
         }
-        let root = successors(StdError::source(ended), |cause| (*cause).source()).last().map(ToString::to_string);
+        let root = causes(ended).skip(1).last().map(ToString::to_string);
         let cause = root.filter(|root| root != message).map(|root| format!(": {root}")).unwrap_or_default();
         Some(Self::unavailable(format!("{START}{caller}{TO}{url}{FAILED}{message}{cause}; try again")))
     }

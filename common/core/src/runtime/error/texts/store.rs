@@ -1,5 +1,7 @@
 //! The HTTP response behind an error of `object_store`, which keeps the type that holds it private.
-use std::{error::Error as StdError, fmt, iter::successors};
+use std::fmt;
+
+use crate::runtime::error::causes;
 
 /// How the message of that type starts.
 pub(in crate::runtime::error) const ANSWER: &str = "Server returned non-2xx status code: ";
@@ -19,7 +21,7 @@ impl StoreResponse {
     /// The response that caused an error, if the store sent one. The outer messages name the object and are not searched.
     #[must_use]
     pub fn of(error: &object_store::Error) -> Option<Self> {
-        successors(error.source(), |cause| (*cause).source()).find_map(|cause| {
+        causes(error).skip(1).find_map(|cause| {
             let text = cause.to_string();
             if text.starts_with(BARE_REDIRECT) {
                 return Some(Self { status: 301, text: "301 Moved Permanently".to_owned() });
