@@ -69,10 +69,11 @@ pub(crate) fn fields(engine: &StatementContext, state: &ClusterState) -> BTreeMa
             freshness.next_refresh_ms = times.chain(freshness.next_refresh_ms).min();
         }
         let (options, stream) = (spec.refresh(), dataset.table.and_then(|table| state.stream_status(table.id)));
+        let view = dataset.table.filter(|_| spec.is_view());
         let fields = json!({
             "acceleration_enabled": options.accelerated,
             "refresh_mode": options.accelerated.then_some(&spec.acceleration.refresh_mode),
-            "incremental": dataset.table.is_some_and(|table| Checkpoint::of(state, table).basis.is_some()),
+            "incremental": view.is_some_and(|table| Checkpoint::of(state, table).basis.is_some()),
             "refreshing": dataset.is_running() || dataset.is_loading,
             "last_refresh": freshness.last_refresh_ms.and_then(rfc3339),
             "next_refresh": freshness.next_refresh_ms.and_then(rfc3339),
