@@ -30,10 +30,8 @@ async fn wait_for(client: &Client, sql: &str, wanted: &str) -> Result<()> {
     wait_until(sql, LIMIT, || async move { Ok((rows(client, sql).await? == [wanted]).then_some(())) }).await
 }
 
-/// PostgreSQL lists the request for a lock before the session's wait event.
 async fn wait_for_waiter(client: &Client, process_id: &str) -> Result<()> {
-    wait_for(client, &format!("SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = {process_id}"), "1").await?;
-    wait_for(client, &format!("SELECT wait_event_type FROM pg_stat_activity WHERE pid = {process_id}"), "Lock").await
+    wait_for(client, &format!("SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = {process_id}"), "1").await
 }
 
 async fn process_id(client: &Client) -> Result<String> {
@@ -59,9 +57,8 @@ async fn play(script: &str, clients: Vec<Client>) -> Result<Vec<String>> {
                 wait_for_waiter(&observer, id).await.context(line.to_owned())?;
                 continue;
             }
-            // PostgreSQL releases the locks of a session before it stops listing it.
-            "." => {
-                wait_for(&observer, &format!("SELECT count(*) FROM pg_stat_activity WHERE pid = {id}"), "0").await?;
+            "?" => {
+                wait_for(client, &sql, "t").await?;
                 continue;
             }
             "<" => waiting.remove(id).context("nothing waits")?,
