@@ -15,13 +15,17 @@ use super::{
 
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// Starts a query. Its answer is its rows or its SQLSTATE.
+/// Starts a query. Its answer is its rows or its SQLSTATE, and comes once other sessions can see all its effects.
 fn start(client: &Arc<Client>, sql: &str) -> JoinHandle<String> {
     let (client, sql) = (Arc::clone(client), sql.to_owned());
     tokio::spawn(async move {
         match rows(&client, &sql).await {
             Ok(rows) => format!("{rows:?}"),
-            Err(error) => error.code().map_or_else(|| error.to_string(), |state| state.code().to_owned()),
+            Err(error) => {
+                // PostgreSQL sends an error before it rolls back. A terminated session does not answer.
+                let _ = client.check_connection().await;
+                error.code().map_or_else(|| error.to_string(), |state| state.code().to_owned())
+            }
         }
     })
 }
