@@ -29,7 +29,7 @@ pub const FORMAT: u32 = 1;
 
 const FILE: &str = "executor.json";
 const LOCK: &str = "lock";
-const PARTITIONS: &str = "partitions";
+pub(crate) const PARTITIONS: &str = "partitions";
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Stored {

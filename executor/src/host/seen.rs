@@ -16,7 +16,10 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::assigned::Update;
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    identity::PARTITIONS,
+};
 
 const FILE: &str = "seen.json";
 const ASSIGNED_FILE: &str = "assigned.json";
@@ -90,7 +93,19 @@ impl SeenFile {
 
     /// The verdict on assignments of a revision.
     pub(crate) fn verdict(&self, lineage: &Lineage, revision: u64) -> Verdict {
-        lineage.verdict(revision, self.seen.lock().as_ref())
+        let seen = self.seen.lock().clone();
+        let was_replaced = seen.as_ref().is_some_and(|seen| seen.revision < lineage.history.restored_at);
+        match lineage.verdict(revision, seen.as_ref()) {
+            // The restore took no inventory here, and another one would find nothing.
+            Verdict::Stale if was_replaced && self.holds_nothing() => Verdict::Rejoin,
+            verdict => verdict,
+        }
+    }
+
+    /// Partitions stay on disk for a while after their assignment has ended.
+    fn holds_nothing(&self) -> bool {
+        let is_unassigned = self.holdings.lock().tables.is_empty();
+        is_unassigned && fs::read_dir(self.dir.join(PARTITIONS)).is_ok_and(|mut entries| entries.next().is_none())
     }
 
     /// Records assignments before they are applied.
@@ -157,6 +172,7 @@ pub(super) fn replace(dir: &Path, name: &str, content: &impl Serialize) -> io::R
 
 #[cfg(test)]
 mod tests {
+    use ancho_common::recovery::History;
     use ancho_proto::v1 as proto;
 
     use super::*;
@@ -178,6 +194,28 @@ mod tests {
         for (name, bytes) in written {
             assert_eq!(bytes.unwrap(), fs::read(dir.join(name)).unwrap(), "{name}");
         }
+    }
+
+    #[tokio::test]
+    async fn only_an_empty_executor_rejoins_a_restore_that_missed_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let partitions = dir.path().join(PARTITIONS);
+        fs::create_dir(&partitions).unwrap();
+        let file = SeenFile::open(dir.path()).unwrap();
+        let verdict = |restored_at, revision| {
+            let history = History { restored_at, ..History::default() };
+            file.verdict(&Lineage { history, ..Lineage::default() }, revision)
+        };
+        file.note(&told(10, 0..0, None)).await;
+        assert_eq!(verdict(11, 12), Verdict::Rejoin);
+        // A backup of the schedulers, from before or after an earlier restore.
+        assert_eq!([verdict(0, 9), verdict(5, 9)], [Verdict::Stale; 2]);
+
+        fs::create_dir(partitions.join("1")).unwrap();
+        assert_eq!(verdict(11, 12), Verdict::Stale);
+        fs::remove_dir(partitions.join("1")).unwrap();
+        file.note(&told(10, 1..2, None)).await;
+        assert_eq!(verdict(11, 12), Verdict::Stale);
     }
 
     #[tokio::test]

@@ -63,7 +63,6 @@ mod full {
             std::fs::remove_dir_all(cluster.executor_dir(0))?;
             lose_schedulers(&mut cluster, false).await?;
             cluster.start_executor(0)?;
-            cluster.wait_executors_ready().await?;
             let (restored, report) = restore(&cluster, &format!("--from {location}")).await?;
             ensure!(restored, "{report}");
             let client = cluster.client(0)?;

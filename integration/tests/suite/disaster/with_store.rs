@@ -7,11 +7,13 @@ use ancho_integration::{
     cluster::{in_process::ClusterBuilder, processes::Processes},
     gate,
     object_store::S3Server,
-    run, turns,
+    run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
 
-use super::{back_up, check_rows, cluster_of, create, entries, insert, lose_schedulers, restore, wait_for_advice};
+use super::{
+    PATIENCE, back_up, check_rows, cluster_of, create, entries, insert, lose_schedulers, restore, wait_for_advice,
+};
 
 const FROM: &str = "--from s3://lake/state";
 const PACKS: &str = "state/snapshots/v1/packs";
@@ -64,7 +66,7 @@ fn neither_a_write_nor_its_repeat_is_acknowledged_before_the_catalog_has_it() {
 
         // Journals can be written, the catalog cannot. An upload in the background may create its folder again.
         let catalog = store.path().join("snapshots/v1/catalog");
-        ancho_integration::wait_until("a file in place of the catalog", super::PATIENCE, || async {
+        wait_until("a file in place of the catalog", PATIENCE, || async {
             fs::remove_dir_all(&catalog)?;
             fs::write(&catalog, "no folder")?;
             Ok(Some(()))
@@ -91,6 +93,37 @@ fn neither_a_write_nor_its_repeat_is_acknowledged_before_the_catalog_has_it() {
         cluster.stop().await?;
         ensure!(saved()? != before, "the catalog lacks the last write");
         Ok(())
+    });
+}
+
+#[test]
+fn an_empty_executor_that_the_restore_did_not_reach_serves_the_restored_tables() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let store = tempfile::tempdir()?;
+        let location = format!("file://{}", store.path().display());
+        let mut cluster = cluster_of(1, 1).start().await?;
+        let client = cluster.client(0)?;
+        client.apply(&format!("runtime:\n  state:\n    location: {location}\ndatasets: []\n")).await?;
+        create(&client, "a", "").await?;
+        insert(&client, "a", 1, 10).await?;
+        cluster.kill_executor(0)?;
+        fs::remove_dir_all(cluster.executor_dir(0))?;
+        lose_schedulers(&mut cluster, false).await?;
+
+        // Like one that connects during the restore, it has seen the empty cluster and gives no inventory.
+        cluster.start_executor(0)?;
+        let seen = cluster.executor_dir(0).join("seen.json");
+        wait_until("its first assignments", PATIENCE, || async { Ok(seen.exists().then_some(())) }).await?;
+        cluster.kill_executor(0)?;
+        let (restored, report) = restore(&cluster, &format!("--from {location}")).await?;
+        ensure!(restored && report.contains("no answer"), "{report}");
+        cluster.start_executor(0)?;
+        let client = cluster.client(0)?;
+        check_rows(&client, "a", 10).await?;
+        insert(&client, "a", 11, 20).await?;
+        check_rows(&client, "a", 20).await?;
+        cluster.stop().await
     });
 }
 
