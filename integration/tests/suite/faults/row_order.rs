@@ -59,11 +59,13 @@ mod full {
     /// Scans until the partition is sorted. Rows are changed by key before the sort, and as it begins.
     async fn learn(cluster: &Processes, client: &Client, wide: &mut Wide) -> Result<()> {
         wide.change_by_key(cluster, client).await?;
-        let begun = Instant::now();
+        let (begun, mut scans) = (Instant::now(), 0);
         while reorder(client).await?.is_none() {
-            ensure!(begun.elapsed() < 2 * PATIENCE, "no order is learned");
+            // It takes about 350 scans, however slow they are, and then a round of compaction.
+            ensure!(scans < 1000 || begun.elapsed() < 2 * PATIENCE, "no order is learned after {scans} scans");
             for _ in 0..10 {
                 client.query(HOT).await?;
+                scans += 1;
             }
         }
         for _ in 0..3 {
