@@ -29,7 +29,6 @@
 #   make docs     rewrite the generated parts of the manual
 #   make manual   build the manual as a site with search, and check its links       (MANUAL_DIR=/tmp/manual)
 #   make serve-manual  the same, then serve it at http://127.0.0.1:8000             (MANUAL_PORT=8000)
-#   make api      rewrite the list of public Rust names, and the test of the released ones
 #   make check    what a change must pass: format and lints of Rust and Python
 #   make deny     check third-party crates against deny.toml                        (DENY="licenses bans sources")
 #   make fmt      format the code
@@ -160,13 +159,6 @@ manual: setup-python
 
 serve-manual: manual
 	$(PYTHON) -m http.server --bind 127.0.0.1 --directory "$(MANUAL_DIR)" $(MANUAL_PORT)
-
-# Rewrites integration/tests/released_api/generated/. It reads the releases from git, the oldest first.
-API_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/rust-api
-.PHONY: api
-api: setup-python
-	@$(call venv,$(API_VENV),integration/python/rust_api/requirements.txt)
-	cd integration/python && "$(API_VENV)/bin/python" -B -m rust_api update e145004 5bc81ce6 ca846580
 
 # Rewrites the expected rows of the SQL corpus from DuckDB and PostgreSQL; see integration/sql/README.md.
 CORPUS_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/python

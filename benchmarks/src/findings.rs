@@ -29,14 +29,12 @@ impl Findings {
     }
 
     /// Adds the first run of both sides in milliseconds, and the medians of the others with the aim.
-    #[doc(hidden)]
     pub fn runs(&mut self, name: &str, ancho: &[f64], (peer, theirs): (&'static str, &[f64]), aim: Option<f64>) {
         self.cost(&format!("{name}, first run"), "ms", ancho[0], (peer, theirs[0]), None);
         self.cost(name, "ms", percentile(&ancho[1..], 50), (peer, percentile(&theirs[1..], 50)), aim);
     }
 
     /// Adds a time in seconds that should be a multiple of the other one.
-    #[doc(hidden)]
     pub fn speed_up(&mut self, name: &str, before: f64, after: (&'static str, f64), aim: Option<f64>) {
         self.add(Measure { better: Better::Higher, ..measure(name, "s", before, after, aim) });
     }
@@ -48,7 +46,6 @@ impl Findings {
     }
 
     /// Prints the figures that have an aim again, as one table.
-    #[doc(hidden)]
     pub fn print_aims(&self) {
         self.measures.iter().filter(|measure| measure.aim.is_some()).for_each(print);
     }
@@ -59,7 +56,6 @@ impl Findings {
     }
 
     /// Adds all that another part of the run has found and printed.
-    #[doc(hidden)]
     pub fn append(&mut self, other: Self) {
         self.measures.extend(other.measures);
         self.notes.extend(other.notes);

@@ -24,16 +24,13 @@
 //! With the feature `no-bench`, only what `ancho demo` needs is built.
 
 #[cfg(not(feature = "no-bench"))]
-#[doc(hidden)]
 pub mod aged;
 #[cfg(not(feature = "no-bench"))]
 pub mod clients;
 pub mod compare;
 #[cfg(not(feature = "no-bench"))]
-#[doc(hidden)]
 pub mod conda;
 #[cfg(not(feature = "no-bench"))]
-#[doc(hidden)]
 pub mod dashboard;
 pub mod dataset;
 #[cfg(not(feature = "no-bench"))]
@@ -47,14 +44,12 @@ pub mod load;
 #[cfg(not(feature = "no-bench"))]
 mod measure;
 #[cfg(not(feature = "no-bench"))]
-#[doc(hidden)]
 pub mod namespaces;
 #[cfg(not(feature = "no-bench"))]
 mod output;
 #[cfg(not(feature = "no-bench"))]
 mod peer;
 #[cfg(not(feature = "no-bench"))]
-#[doc(hidden)]
 pub mod pipeline;
 #[cfg(not(feature = "no-bench"))]
 pub mod postgres;

@@ -95,7 +95,6 @@ impl Namespaces {
     }
 
     /// What `ip` is given to become a program on a host.
-    #[doc(hidden)]
     pub fn launching(&self, host: usize, program: &Path) -> Vec<String> {
         vec!["netns".to_owned(), "exec".to_owned(), self.name(host), program.display().to_string()]
     }

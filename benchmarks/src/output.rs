@@ -2,7 +2,6 @@
 //! its clusters and writes its files.
 
 /// As [`print!`], but a failed write is ignored.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! out {
     ($($text:tt)*) => {{
@@ -11,7 +10,6 @@ macro_rules! out {
 }
 
 /// As [`println!`], but a failed write is ignored.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! outln {
     () => {

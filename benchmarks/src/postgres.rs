@@ -54,7 +54,6 @@ impl Server {
     ///
     /// # Errors
     /// `initdb` or `tar` fails.
-    #[doc(hidden)]
     pub fn create_from(archive: Option<File>, programs: PathBuf, port: u16, settings: &str) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("ancho-postgres-").tempdir().context("make a folder")?;
         let as_root = dir.path().metadata()?.uid() == 0;

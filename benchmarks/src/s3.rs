@@ -1,7 +1,6 @@
 //! How to start an S3 server on the loopback address: SeaweedFS' `weed` from PyPI. The end-to-end tests use it too.
 
 mod link;
-#[doc(hidden)]
 pub mod proxy;
 mod server;
 
@@ -13,7 +12,6 @@ use std::{
 
 use anyhow::{Context, ensure};
 
-#[doc(hidden)]
 pub use self::{link::Link, server::Server};
 use crate::{generator::lock_beside, python::PythonEnv};
 

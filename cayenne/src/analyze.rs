@@ -111,7 +111,6 @@ impl PinnedVersion {
     ///
     /// # Errors
     /// The task that reads the metastore fails.
-    #[doc(hidden)]
     pub async fn path_sketches(&self, paths: &[PathColumn]) -> Result<Vec<Sketch>> {
         if paths.is_empty() {
             return Ok(Vec::new());

@@ -22,7 +22,6 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `compat` | released items that the product no longer uses |
 //! | [`transfer`] | copies of versions and staged writes, for replicas and snapshots |
 //! | `scrub` | rereads files at a limited rate, to find corrupt ones |
 //! | `aggregate` | maintained aggregates: the partial aggregates of each data file, in memory |
@@ -51,7 +50,6 @@ mod aggregate;
 mod analyze;
 mod cache;
 mod compaction;
-mod compat;
 mod descriptors;
 mod error;
 mod failpoint;
@@ -79,11 +77,9 @@ mod write;
 pub use aggregate::{AggregateCache, AggregateRequest};
 pub use analyze::{StatisticsRequest, VersionStatistics};
 pub use ancho_types::is_key_type;
-#[doc(hidden)]
 pub use cache::CacheBytes;
 pub use cache::{ReadCache, segments::SegmentStats};
 pub use row_order::RowOrder;
-#[doc(hidden)]
 pub use row_order::automatic::LearnedOrder;
 
 pub use compaction::build_indexes::IndexReport;
@@ -91,25 +87,20 @@ pub use compaction::{
     CompactionReport, CompactionResources, CompactionRunner, CompactionRunnerOptions, CompactionStats,
     CompactionTrigger, DEFAULT_MEMORY_FRACTION,
 };
-pub use compat::type_conversion::{TypeConversion, UnsupportedTypeAction};
 pub use descriptors::directory_lock::DirectoryLock;
 pub use descriptors::limit::{descriptor_limit, is_out_of_descriptors};
 pub use error::{Error, Place, Result, is_cold_unavailable};
 pub use failpoint::{Failpoints, Outcome, Step};
 pub use file::cold::{ColdObject, ColdSection, cold_keys_in_use};
-#[doc(hidden)]
 pub use file::remote::StoreFolder;
 pub use format::encoding::Checksum;
 pub use format::session::{Compression, use_refresh_encoders};
 pub use keyed::get::{GetOutcome, GetRequest};
-#[doc(hidden)]
 pub use keyed::sharing::share_key_memory;
 pub use keys::spec::{ConflictDetection, DeletionMode, TableSettings};
 pub use keys::write_keys::KeyRule;
 pub use metastore::{MetastoreUsage, metastore_usage};
-#[doc(hidden)]
 pub use offload::evict::Eviction;
-#[doc(hidden)]
 pub use offload::upload::{UploadError, read_back};
 pub use options::compaction::CompactionOptions;
 pub use options::disk_space::{DiskLimit, DiskSpace};
@@ -117,7 +108,6 @@ pub use options::maintenance::{DeltaEncoding, Vacuum};
 pub use options::metastore::MetastoreTuning;
 pub use partition::garbage::GarbageReport;
 
-#[doc(hidden)]
 pub use file::encoder_memory::open_file_bytes;
 pub use file::late_timestamps::has_late_timestamps;
 pub use file::tail::LARGEST_TAIL_FILE;
@@ -126,36 +116,27 @@ pub use options::tuning::Tuning;
 pub use options::{Clock, PartitionIdentity, PartitionOptions, Retention, WriteMode, WriteOptions};
 pub use partition::Partition;
 pub use partition::cold::{ColdStore, ColdTier, TierFile, has_cold_files};
-#[doc(hidden)]
 pub use partition::disk_cache::{CachedFile, DiskCache, FileStore, ReadPriority};
 pub use partition::index_usage::IndexUsage;
 pub use partition::pin::{FileInfo, PinnedVersion};
 pub use partition::removal::{remove_partition, set_metastore_aside};
 pub use partition::verify::{DamagedFile, VerifyReport};
-#[doc(hidden)]
 pub use scan::changes::{changed_rows, count_changed_rows};
-#[doc(hidden)]
 pub use scan::compare::rows_only_in;
 pub use scan::compare::same_rows;
 pub use scan::join_keys::join_key_hint;
 pub use scan::key_hint::index_keys_hint;
-#[doc(hidden)]
 pub use scan::key_hint::routed_keys_hint;
-#[doc(hidden)]
 pub use scan::scan_balanced;
-#[doc(hidden)]
 pub use scan::scan_plain;
 pub use scan::table::CayenneTable;
-#[doc(hidden)]
 pub use scan::top_rows::scan_top;
 pub use scan::{ScanRequest, scan, scan_cached};
 pub use schema::SchemaChange;
-#[doc(hidden)]
 pub use schema::SchemaEdit;
 pub use schema::check::check_schema;
 pub use scrub::{Fault, FaultPart, FaultState, ScrubPace};
 pub use stats::{ColumnSummary, DataSummary, KeyCounts, WriteSummary};
-#[doc(hidden)]
 pub use transfer::Difference;
 pub use transfer::Repair;
 pub use transfer::{

@@ -3,7 +3,7 @@
 //! It is an example so that `cargo install` and `make release` leave it out.
 use std::process::ExitCode;
 
-use ancho_common::release::{ClusterVersion, Release, VersionRange};
+use ancho_core::release::{ClusterVersion, Release, VersionRange};
 
 #[global_allocator]
 static ALLOCATOR: ancho_cli::Allocator = ancho_cli::Allocator;

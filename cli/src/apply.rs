@@ -1,5 +1,5 @@
 //! The action `ancho.apply` and its reply.
-use ancho_common::error::{Error, ErrorKind};
+use ancho_core::error::{Error, ErrorKind};
 use serde::Deserialize;
 
 use crate::connection::Connection;

@@ -7,13 +7,13 @@ mod session;
 
 use std::sync::Arc;
 
-pub use ancho_common::sql_text::TransactionWord;
-use ancho_common::{
+use ancho_core::sql_text::TransactionWord;
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     notice::Notices,
     sql_text::{Group, Verb, transaction_word},
 };
-use ancho_scheduler::frontend::{request::QUERY_ID_HEADER, script::modes_of_begin};
+use ancho_frontend::{request::QUERY_ID_HEADER, script::modes_of_begin};
 use anyhow::Context;
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use arrow_flight::{

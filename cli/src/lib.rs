@@ -83,7 +83,7 @@ fn worker_threads() -> usize {
 
 fn run(cli: Cli) -> anyhow::Result<()> {
     logging::start(cli.log_format, cli.log.as_deref(), cli.command.released().map_or("warn", Command::default_log))?;
-    if let Err(error) = ancho_common::machine::raise_descriptor_limit() {
+    if let Err(error) = ancho_core::machine::raise_descriptor_limit() {
         tracing::warn!(%error, "the limit of open files stays as it is");
     }
     let runtime = tokio::runtime::Builder::new_multi_thread()

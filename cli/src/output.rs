@@ -23,12 +23,12 @@ impl std::error::Error for Reported {}
 /// An error with all its causes on one line. Ancho's own kind is told behind its text.
 #[must_use]
 pub fn one_line(error: &anyhow::Error) -> String {
-    let ours = error.chain().find_map(|cause| cause.downcast_ref::<ancho_common::error::Error>());
+    let ours = error.chain().find_map(|cause| cause.downcast_ref::<ancho_core::error::Error>());
     match ours {
         Some(ours) => {
             let before: Vec<String> = error
                 .chain()
-                .take_while(|cause| cause.downcast_ref::<ancho_common::error::Error>().is_none())
+                .take_while(|cause| cause.downcast_ref::<ancho_core::error::Error>().is_none())
                 .map(ToString::to_string)
                 .collect();
             let what = before.iter().map(String::as_str).chain([ours.message.as_str()]).collect::<Vec<_>>().join(": ");
@@ -50,7 +50,7 @@ fn cut(text: &str) -> String {
 
 /// `[not_found, SQLSTATE 42P01, not retryable]`.
 #[must_use]
-pub fn code(error: &ancho_common::error::Error) -> String {
+pub fn code(error: &ancho_core::error::Error) -> String {
     let retry = if error.kind.retryable() { "retryable" } else { "not retryable" };
     format!("[{}, SQLSTATE {}, {retry}]", error.kind.code(), error.sqlstate())
 }
@@ -172,7 +172,7 @@ pub fn counted(number: u64, noun: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ancho_common::error::Error;
+    use ancho_core::error::Error;
     use anyhow::Context;
 
     #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 /// # Errors
 /// The text is no duration above zero.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    ancho_common::duration::parse_with(text, &["", "ms", "s", "m", "min", "h"], true)
+    ancho_core::duration::parse_with(text, &["", "ms", "s", "m", "min", "h"], true)
         .filter(|duration| !duration.is_zero())
         .ok_or_else(|| format!("`{text}` is not a time: write for example 500ms, 30s or 2m"))
 }
@@ -16,7 +16,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 /// # Errors
 /// The text is no size.
 pub fn bytes(text: &str) -> Result<u64, String> {
-    ancho_common::machine::parse_size(text)
+    ancho_core::machine::parse_size(text)
 }
 
 /// As [`bytes()`], or `0`.
@@ -40,7 +40,7 @@ pub fn fraction(text: &str) -> Result<f64, String> {
 /// The text is no such URL.
 pub fn http_url(text: &str) -> Result<String, String> {
     let text = text.trim().trim_end_matches('/');
-    let stored = ancho_common::rpc::node_url(text);
+    let stored = ancho_core::rpc::node_url(text);
     let valid =
         url::Url::parse(&stored).is_ok_and(|url| url.scheme() == "http" && url.has_host() && url.port().is_some());
     if valid { Ok(stored) } else { Err(format!("`{text}` is not a URL: write http://host:port")) }

@@ -1,10 +1,8 @@
 //! What `ancho version` prints, and how to ask another binary for it.
 use std::{path::Path, process::Stdio, time::Duration};
 
-use ancho_common::{
-    plan::session::plan_key,
-    release::{Release, VersionRange},
-};
+use ancho_core::release::{Release, VersionRange};
+use ancho_exec::plan::session::plan_key;
 use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 use tokio::{process::Command, time::timeout};

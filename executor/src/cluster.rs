@@ -1,7 +1,7 @@
 //! What the session has learned of the cluster: its version, and where its schedulers are.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     node_calls::{NodeCalls, decode, encode},
     probe::LEADER_CALL,
@@ -82,7 +82,7 @@ impl KnownCluster {
         // Any date could always be stored.
         let mut times =
             rows.columns().iter().filter(|column| *column.data_type() != arrow::datatypes::DataType::Date32);
-        if version < ClusterVersion::V3 && times.any(|column| ancho_common::calendar::infinity::occurs_in(column)) {
+        if version < ClusterVersion::V3 && times.any(|column| ancho_core::calendar::infinity::occurs_in(column)) {
             return version.require(ClusterVersion::V3, "storing an infinite timestamp");
         }
         if version < ClusterVersion::V2 && cayenne::has_late_timestamps(rows) {

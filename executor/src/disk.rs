@@ -1,7 +1,7 @@
 //! The disk of the data directory: how much room it has, and whether it is one.
 use std::path::{Path, PathBuf};
 
-use ancho_common::{
+use ancho_core::{
     disk::{DISK_CALL, Disk},
     error::Error as CallError,
     node_calls::{NodeCalls, encode},

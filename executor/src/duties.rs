@@ -1,7 +1,7 @@
 //! The list of an executor's background duties.
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     compute::Compute,
     duty::Supervisor,
     recorder::{fold_histograms, show_tables},

@@ -1,9 +1,9 @@
 //! Why an executor could not start or had to stop.
 use std::path::PathBuf;
 
-use ancho_common::error::{Error as CommonError, ErrorKind};
+use ancho_core::error::{Error as CommonError, ErrorKind};
 
-/// A fault of the process as a whole. Faults of one partition or request are [`ancho_common::error::Error`]s.
+/// A fault of the process as a whole. Faults of one partition or request are [`ancho_core::error::Error`]s.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// Another process works in the directory.

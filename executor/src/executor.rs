@@ -5,15 +5,15 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     compute::{Compute, OnCompute},
     compute_group,
     duty::Supervisor,
     ids::ExecutorId,
     node_calls::NodeCalls,
-    plan::{host::ScanHost, one_call::TaskService, running::RunningQueries, session::plan_key},
     trace::Traced,
 };
+use ancho_exec::plan::{host::ScanHost, one_call::TaskService, running::RunningQueries, session::plan_key};
 use ancho_proto::v1 as proto;
 use datafusion_distributed::Worker;
 use futures::future::BoxFuture;
@@ -121,7 +121,6 @@ impl Executor {
     ///
     /// # Errors
     /// As [`start`](Self::start).
-    #[doc(hidden)]
     pub async fn start_in_group(options: ExecutorOptions, group: String) -> Result<ExecutorHandle> {
         compute_group::check_name(&group).map_err(|error| Error::Options(error.message))?;
         Self::starting(options, HostOptions::default(), Some(group)).await
@@ -282,7 +281,7 @@ fn routes(
     running.transfer.serve(&calls);
     crate::probes::serve(&calls);
     crate::name::serve(&calls, data_dir.path());
-    ancho_common::usage::serve(&calls, ancho_common::limits::memory::process_memory, || None);
+    ancho_core::usage::serve(&calls, ancho_core::limits::memory::process_memory, || None);
     Arc::clone(running.host.cluster()).serve_leader(&calls);
     running.host.serve_holds(&calls);
     running.host.serve_journals(&calls);
@@ -462,7 +461,6 @@ impl ExecutorHandle {
     }
 
     /// The supervisor of its background duties.
-    #[doc(hidden)]
     pub fn duties(&self) -> &Supervisor {
         &self.inner.duties
     }
@@ -473,7 +471,6 @@ impl ExecutorHandle {
     }
 
     /// Bounds the bytes on disk of the large files that a journal has too. By default only the disk does.
-    #[doc(hidden)]
     pub fn limit_disk_cache(&self, bytes: Option<u64>) {
         self.inner.host.limit_disk_cache(bytes);
     }

@@ -1,14 +1,14 @@
 //! Before a stop, has the schedulers move away the partitions that nobody else could serve and that have a journal.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::ExecutorId,
     node_calls::{self, decode, encode},
-    plan::channels::Channels,
     probe::HAND_OVER_CALL,
     release::ClusterVersion,
 };
+use ancho_exec::plan::channels::Channels;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
 

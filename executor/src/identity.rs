@@ -17,7 +17,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::ids::ExecutorId;
+use ancho_core::ids::ExecutorId;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

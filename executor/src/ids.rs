@@ -1,5 +1,5 @@
 //! Parses the IDs that requests carry as strings.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::WriteId,
 };

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 
 /// Shared by the session (renews) and every request (checks). Lock-free: a busy executor must not delay a renewal.
 #[derive(Debug)]
@@ -111,7 +111,7 @@ mod tests {
         assert!(lease.is_held());
         lease.end();
         let error = lease.check("x").unwrap_err();
-        assert_eq!(error.kind, ancho_common::error::ErrorKind::Unavailable);
+        assert_eq!(error.kind, ancho_core::error::ErrorKind::Unavailable);
         lease.renew(now.checked_sub(Duration::from_secs(120)).unwrap(), Duration::from_secs(60));
         assert!(!lease.is_held() && lease.check("x").unwrap_err().message.contains("lost its session"));
     }

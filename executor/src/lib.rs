@@ -49,7 +49,6 @@ pub mod session;
 pub mod worker;
 
 mod cluster;
-mod compat;
 mod disk;
 mod duties;
 #[cfg(debug_assertions)]

@@ -6,16 +6,14 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use ancho_common::{
+use ancho_core::{
     compute::{self, Compute},
     error::{Error, Result},
     ids::PartitionId,
     lookup::{MAX_LOOKUPS, MAX_REPLY_BYTES, MAX_ROW_IDS, MAX_ROWS, Target, Wanted, encode_rows},
-    plan::{
-        host::{ScanHost, ScanPartition},
-        row_ids::PARTITION_COLUMN,
-    },
+    row_ids::PARTITION_COLUMN,
 };
+use ancho_exec::plan::host::{ScanHost, ScanPartition};
 use ancho_macros::async_trait;
 use ancho_proto::v1::{
     GetLookup, GetReply, GetRequest, GetResult,

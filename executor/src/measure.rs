@@ -1,7 +1,7 @@
 //! Samples the state of the host and the session into metrics.
 use std::sync::Arc;
 
-use ancho_common::{heap, machine::resident_bytes};
+use ancho_core::{heap, machine::resident_bytes};
 use cayenne::CompactionStats;
 use metrics::{counter, gauge};
 use tokio::sync::watch;

@@ -4,7 +4,7 @@ use std::{
     sync::{Arc, OnceLock, Weak},
 };
 
-use ancho_common::{
+use ancho_core::{
     recorder,
     tls::{Listener, Port},
 };

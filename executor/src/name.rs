@@ -1,7 +1,7 @@
 //! The name by which people know an executor.
 use std::{fs, path::Path};
 
-use ancho_common::{
+use ancho_core::{
     node_calls::{NodeCalls, encode},
     probe::NAME_CALL,
 };

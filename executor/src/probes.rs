@@ -1,9 +1,9 @@
 //! Probes other executors for a scheduler, which cannot see a network partition between them.
-use ancho_common::{
+use ancho_core::{
     node_calls::{NodeCalls, decode, encode},
-    plan::channels::Channels,
     probe::{SILENT_TICKS, UNREACHABLE_CALL, ping, tick},
 };
+use ancho_exec::plan::channels::Channels;
 use futures::future::join_all;
 
 /// Answers [`UNREACHABLE_CALL`].

@@ -1,16 +1,16 @@
 //! Tells a committing transaction whether the rows that it read have changed.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
-    functions::row_filter,
     ids::PartitionId,
-    plan::{host::ScanPartition, session::plan_key},
 };
+use ancho_exec::plan::{host::ScanPartition, session::plan_key};
 use ancho_proto::v1::{
     ValidatePartition, ValidateReply, ValidateRequest,
     reads_server::{Reads, ReadsServer},
 };
+use ancho_semantics::functions::row_filter;
 use cayenne::{ScanRequest, same_rows};
 use tonic::{Request, Response, Status};
 

@@ -17,7 +17,8 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{machine::spill_limit, object_stores::ObjectStores, plan::budget::SharedPool};
+use ancho_core::{machine::spill_limit, object_stores::ObjectStores};
+use ancho_exec::plan::budget::SharedPool;
 use cayenne::{CompactionResources, CompactionRunnerOptions, DiskLimit, PartitionOptions, ReadCache};
 use datafusion::execution::{
     disk_manager::{DiskManagerBuilder, DiskManagerMode},
@@ -84,7 +85,7 @@ impl Resources {
             Ok(0) | Err(_) => DEFAULT_MEMORY,
             Ok(bytes) => bytes,
         };
-        ancho_common::limits::memory::set_process_memory(memory);
+        ancho_core::limits::memory::set_process_memory(memory);
         let compaction = CompactionResources::share(memory, options.compaction_memory_fraction);
         let keys = memory / KEY_SHARE;
         let segments = options.segment_cache_bytes.unwrap_or(memory as u64 / SEGMENT_SHARE);
@@ -228,7 +229,7 @@ fn emptied(dir: PathBuf) -> Result<Option<PathBuf>> {
 mod tests {
     use std::io::Write;
 
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
     use arrow::error::ArrowError;
     use bytes::Bytes;
     use datafusion::execution::memory_pool::MemoryConsumer;
@@ -265,7 +266,7 @@ mod tests {
     }
 
     /// Spills four bytes under a reserve that follows from the disk's space, and reads them back.
-    async fn spill_with(reserve: impl FnOnce(DiskSpace) -> u64) -> ancho_common::error::Result<Vec<u8>> {
+    async fn spill_with(reserve: impl FnOnce(DiskSpace) -> u64) -> ancho_core::error::Result<Vec<u8>> {
         let dir = tempfile::tempdir().unwrap();
         let data_dir = DataDir::open(dir.path()).unwrap();
         let mut options = ExecutorOptions::new(dir.path(), Vec::new());

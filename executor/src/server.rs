@@ -1,7 +1,7 @@
 //! The one gRPC server of an executor.
 use std::net::SocketAddr;
 
-use ancho_common::{
+use ancho_core::{
     rpc,
     tls::{Listener, Port},
 };

@@ -1,19 +1,16 @@
 //! The gRPC service that gives schedulers the merged sketches and samples of partitions.
 use std::{sync::Arc, thread::available_parallelism};
 
-use ancho_common::{
-    error::{Error, Result},
-    json_paths::PathColumn,
-    plan::{
-        host::ScanPartition,
-        stable_scan::wire::{self, MAX_MESSAGE, Wanted},
-    },
-    sketch::Sketch,
+use ancho_core::error::{Error, Result};
+use ancho_exec::plan::{
+    host::ScanPartition,
+    stable_scan::wire::{self, MAX_MESSAGE, Wanted},
 };
 use ancho_proto::v1::{
     StatisticsReply, StatisticsRequest,
     statistics_server::{Statistics, StatisticsServer},
 };
+use ancho_types::{json_paths::PathColumn, sketch::Sketch};
 use arrow::{
     array::{Array, ArrayRef, RecordBatch},
     compute::concat,

@@ -1,7 +1,7 @@
 //! A thin Flight SQL client whose failures say what kind they are and who reported them.
 use std::{fmt, path::Path, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind},
     tls,
 };
@@ -246,13 +246,11 @@ impl Client {
     }
 
     /// Plans a query, without fetching its endpoints.
-    #[doc(hidden)]
     pub async fn info(&self, sql: &str) -> Result<FlightInfo> {
         Ok(self.inner.clone().execute(sql.to_owned(), self.transaction.clone()).await?)
     }
 
     /// The rows of an endpoint, whichever location it names.
-    #[doc(hidden)]
     pub async fn fetch(&self, endpoint: &FlightEndpoint) -> Result<Vec<RecordBatch>> {
         Ok(self.inner.clone().do_get(endpoint.ticket.clone().unwrap_or_default()).await?.try_collect().await?)
     }
@@ -261,7 +259,6 @@ impl Client {
     ///
     /// # Errors
     /// The server's error or a broken connection.
-    #[doc(hidden)]
     pub async fn stream(&self, sql: &str) -> Result<FlightRecordBatchStream> {
         let mut client = self.inner.clone();
         let info = client.execute(sql.to_owned(), self.transaction.clone()).await?;
@@ -321,7 +318,6 @@ impl Client {
     ///
     /// # Errors
     /// The server's error or a broken connection.
-    #[doc(hidden)]
     pub async fn append_stream(
         &self,
         table: &str,

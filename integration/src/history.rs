@@ -11,7 +11,6 @@
 //!
 //! [`cycles`] checks that a history is also serializable.
 pub mod cycles;
-#[doc(hidden)]
 pub mod lists;
 
 use std::collections::{BTreeMap, BTreeSet};

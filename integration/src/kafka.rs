@@ -32,7 +32,6 @@ pub struct Message {
 }
 
 /// The ports and the directory of a real broker, which it has to outlive.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Listeners {
     directory: TempDir,
@@ -89,7 +88,6 @@ impl Kafka {
 
     /// Starts Apache Kafka, from Maven. Its [`address`](Self::address) is that of `PLAINTEXT`. Of the mock's commands it
     /// has [`create`](Self::create) and [`produce`](Self::produce).
-    #[doc(hidden)]
     pub async fn start_real(listeners: &Listeners) -> Result<Self> {
         let mut arguments = vec![OsString::from("--real"), OsString::from(listeners.directory.path())];
         arguments.extend(listeners.ports.iter().map(|port| OsString::from(port.to_string())));
@@ -124,7 +122,6 @@ impl Kafka {
     }
 
     /// Makes the mock a broker without topic IDs, so that a new topic can stand for one that a stored table has read.
-    #[doc(hidden)]
     pub async fn omit_topic_ids(&mut self) -> Result<()> {
         self.run(json!({"command": "omit_topic_ids"})).await
     }
@@ -151,80 +148,67 @@ impl Kafka {
     }
 
     /// Sends messages in a Kafka transaction, which stays open.
-    #[doc(hidden)]
     pub async fn begin(&mut self, messages: &[Message]) -> Result<()> {
         self.run(json!({"command": "begin", "messages": messages})).await
     }
 
     /// Commits or aborts that transaction.
-    #[doc(hidden)]
     pub async fn end(&mut self, commits: bool) -> Result<()> {
         self.run(json!({"command": if commits { "commit" } else { "abort" }})).await
     }
 
     /// Ancho's `logins`, `fetched_bytes`, or `other_requests` than those that read a topic.
-    #[doc(hidden)]
     pub async fn count(&mut self, name: &str) -> Result<u64> {
         Ok(self.ask(json!({"command": "count", "name": name})).await?.parse()?)
     }
 
     /// Ends later SASL sessions after this time.
-    #[doc(hidden)]
     pub async fn limit_sessions(&mut self, ms: u64) -> Result<()> {
         self.run(json!({"command": "limit_sessions", "ms": ms})).await
     }
 
     /// Moves all messages to tiered storage, from which Ancho gets them only by a fetch that waits so long.
-    #[doc(hidden)]
     pub async fn offload(&mut self, ms: u64) -> Result<()> {
         self.run(json!({"command": "offload", "ms": ms})).await
     }
 
     /// Hides the batches from an offset on from Ancho, as compaction can. The partitions keep their ends.
-    #[doc(hidden)]
     pub async fn remove_tail(&mut self, from: i64) -> Result<()> {
         self.run(json!({"command": "remove_tail", "from": from})).await
     }
 
     /// The URL of an OAuth endpoint for the scope `read`. The broker takes its tokens with the extension `cluster=one`.
-    #[doc(hidden)]
     pub async fn serve_tokens(&mut self) -> Result<String> {
         self.ask(json!({"command": "serve_tokens"})).await
     }
 
     /// From now on, clients have to present the broker's own certificate. Its key has the extension `key`.
-    #[doc(hidden)]
     pub async fn require_certificates(&mut self) -> Result<()> {
         self.run(json!({"command": "require_certificates"})).await
     }
 
     /// Gives Ancho a quota at a real broker.
-    #[doc(hidden)]
     pub async fn limit_fetches(&mut self, bytes_per_second: u64) -> Result<()> {
         self.run(json!({"command": "limit_fetches", "bytes_per_second": bytes_per_second})).await
     }
 
     /// Starts Kafka Connect beside a real broker, without waiting for it. A connector is an object of its settings.
-    #[doc(hidden)]
     pub async fn start_connect(&mut self, connectors: &[Value]) -> Result<()> {
         self.run(json!({"command": "start_connect", "connectors": connectors})).await
     }
 
     /// Avro for a [`Message`] to the mock. With the `id` of a schema, it is in the registry's wire format.
-    #[doc(hidden)]
     pub async fn avro(&mut self, schema: &Value, id: Option<u32>, value: Value) -> Result<String> {
         let reply = self.ask(json!({"command": "avro", "schema": schema, "id": id, "value": value})).await?;
         Ok(serde_json::from_str(&reply)?)
     }
 
     /// Kills a real broker, and starts it again.
-    #[doc(hidden)]
     pub async fn restart(&mut self) -> Result<()> {
         self.run(json!({"command": "restart"})).await
     }
 
     /// Starts the producer of `kafka_broker/numbered.py` on a new compacted topic of a real broker. `schemas` are by ID.
-    #[doc(hidden)]
     pub async fn start_numbered(&mut self, topic: &str, partitions: u32, schemas: &Value) -> Result<()> {
         let command =
             json!({"command": "start_numbered", "topic": topic, "partitions": partitions, "schemas": schemas});
@@ -232,19 +216,16 @@ impl Kafka {
     }
 
     /// Adds a partition to that topic.
-    #[doc(hidden)]
     pub async fn add_partition(&mut self) -> Result<()> {
         self.run(json!({"command": "add_partition"})).await
     }
 
     /// Waits until that producer has committed more numbers, and returns how many there are.
-    #[doc(hidden)]
     pub async fn advance_numbered(&mut self) -> Result<u64> {
         Ok(self.ask(json!({"command": "advance_numbered"})).await?.parse()?)
     }
 
     /// Stops it. Returns the count of its numbers and the sums of their partitions and offsets, as `3|1|12`.
-    #[doc(hidden)]
     pub async fn finish_numbered(&mut self) -> Result<String> {
         self.ask(json!({"command": "finish_numbered"})).await
     }

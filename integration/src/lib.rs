@@ -14,7 +14,6 @@
 //! The tests themselves are one binary, `tests/suite`, with a module for each subject.
 pub mod client;
 pub mod cluster;
-#[doc(hidden)]
 pub mod conda;
 pub mod corpus;
 pub mod gate;

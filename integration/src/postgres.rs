@@ -60,13 +60,11 @@ impl Postgres {
     ///
     /// # Errors
     /// As [`start`](Self::start).
-    #[doc(hidden)]
     pub async fn start_18() -> anyhow::Result<Self> {
         Self::start_from("postgresql=18.6").await
     }
 
     /// The same, with the extension `vector` available.
-    #[doc(hidden)]
     pub async fn start_with_pgvector() -> anyhow::Result<Self> {
         Self::start_from("postgresql=18.6 pgvector=0.8.1").await
     }
@@ -82,7 +80,6 @@ impl Postgres {
     ///
     /// # Errors
     /// As [`start`](Self::start).
-    #[doc(hidden)]
     pub async fn restore_18(archive: PathBuf) -> anyhow::Result<Self> {
         let create = move || {
             let server = Server::create(conda::install("postgresql=18.6")?.join("bin"), free_port()?, "")?;
@@ -100,7 +97,6 @@ impl Postgres {
     ///
     /// # Errors
     /// As [`start`](Self::start).
-    #[doc(hidden)]
     pub async fn standby_18(&self) -> anyhow::Result<Self> {
         let primary = format!("host=127.0.0.1 port={} user=postgres dbname=postgres", self.port());
         let create = move || {
@@ -122,7 +118,6 @@ impl Postgres {
     ///
     /// # Errors
     /// As [`restart`](Self::restart).
-    #[doc(hidden)]
     pub async fn fail_over(&mut self, mut standby: Self) -> anyhow::Result<()> {
         self.kill();
         standby.restart().await?;

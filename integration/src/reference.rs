@@ -2,11 +2,10 @@
 //! arithmetic; whether that is right is for written rows to say.
 //!
 //! Kept for compatibility. It is no oracle, since it shares DataFusion's bugs with Ancho.
-use ancho_common::{
+use ancho_core::{partition::functions, walk::Shared};
+use ancho_semantics::{
     exact,
     functions::{aggregates, analyzer_rules, configure, functions},
-    partition::functions,
-    walk::Shared,
 };
 use datafusion::{
     error::Result,
@@ -44,7 +43,7 @@ impl Reference {
         for aggregate in aggregates() {
             context.register_udaf(aggregate.as_ref().clone());
         }
-        for function in ancho_common::functions::window_functions() {
+        for function in ancho_semantics::functions::window_functions() {
             context.register_udwf(function.as_ref().clone());
         }
         Self { context }

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
     redact::tokens,

@@ -1,5 +1,5 @@
 //! Work that goes on when nobody waits for it any more.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use futures::{FutureExt, future::BoxFuture};
 
 /// Starts `work` in a task of its own. Dropping the result does not end it.
@@ -14,7 +14,7 @@ pub(crate) fn spawn<T: Send + 'static>(work: BoxFuture<'static, Result<T>>) -> B
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
     use tokio::sync::oneshot;
 
     use super::*;

@@ -1,11 +1,11 @@
 //! Answers the members of compute groups, which get no assignments.
-use ancho_common::{
+use ancho_control::{raft::RaftNode, sessions::assignments::partition_source};
+use ancho_core::{
     compute_group::{DROPPED_CALL, SOURCE_CALL},
     error::Result,
     ids::PartitionId,
     node_calls::{NodeCalls, decode, encode},
 };
-use ancho_control::{raft::RaftNode, sessions::assignments::partition_source};
 use bytes::Bytes;
 
 /// Answers [`SOURCE_CALL`] and [`DROPPED_CALL`].

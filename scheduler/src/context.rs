@@ -1,19 +1,19 @@
 //! What statements, datasets and admin actions run on: the state, sessions, retries and the current transaction.
 use std::{borrow::Cow, ops::Deref, path::PathBuf, sync::Arc, time::Duration};
 
-use ancho_common::{
-    compute::workload::Workload,
-    dialect::SqlDialect,
-    error::{Error, ErrorKind, Refinement, Result, is_join_out_of_memory},
-    plan::channels::Channels,
-    release::ClusterVersion,
-    spool::Budget,
-};
 use ancho_control::{
     placement::growth::GrowthPolicy,
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, NewTable, Table},
 };
+use ancho_core::{
+    compute::workload::Workload,
+    dialect::SqlDialect,
+    error::{Error, ErrorKind, Refinement, Result, is_join_out_of_memory},
+    release::ClusterVersion,
+    spool::Budget,
+};
+use ancho_exec::plan::channels::Channels;
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
@@ -73,7 +73,6 @@ use crate::{
 };
 
 /// What all statements of a scheduler share. It has no user, so it runs none itself.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Engine {
     node: RaftNode,
@@ -747,7 +746,7 @@ impl StatementContext {
     }
 
     /// What a table promises from now on also holds for the rows that it has.
-    pub(crate) async fn begin_journals(&self, table: ancho_common::ids::TableId) -> Result<()> {
+    pub(crate) async fn begin_journals(&self, table: ancho_core::ids::TableId) -> Result<()> {
         let caller = &self.caller();
         let begun = self.write_attempts(|state, _| async move {
             if let Some(table) = state.tables.get(&table) {

@@ -1,13 +1,6 @@
 //! Carries out what [`ancho_control::placement::departures`] decides: hand-overs, their end, and the expiry of executors.
 use std::time::Duration;
 
-use ancho_common::{
-    duty::Wakeups,
-    error::{Error, Result},
-    ids::{ExecutorId, PartitionId},
-    node_calls::{NodeCalls, decode, encode},
-    probe::{BORROWED_CALL, HAND_OVER_CALL},
-};
 use ancho_control::{
     placement::{PlacementPolicy, departures},
     raft::{
@@ -16,6 +9,13 @@ use ancho_control::{
     },
     sessions::absence::Absence,
     state::{AddedCommand, AnyCommand, DepartureChange},
+};
+use ancho_core::{
+    duty::Wakeups,
+    error::{Error, Result},
+    ids::{ExecutorId, PartitionId},
+    node_calls::{NodeCalls, decode, encode},
+    probe::{BORROWED_CALL, HAND_OVER_CALL},
 };
 use bytes::Bytes;
 use tokio::time::Instant;

@@ -1,14 +1,14 @@
 //! The free disk space of all nodes: gathered for operators, and recorded by the leader for placement.
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::{
+use ancho_control::raft::{RaftNode, submit::propose};
+use ancho_core::{
     disk::{DISK_CALL, Disk},
     error::Error,
     ids::ExecutorId,
     node_calls::{NodeCalls, decode, encode},
-    plan::channels::Channels,
 };
-use ancho_control::raft::{RaftNode, submit::propose};
+use ancho_exec::plan::channels::Channels;
 use ancho_planner::catalog::disks::{DiskReport, DiskReports};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};

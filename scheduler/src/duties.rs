@@ -1,11 +1,12 @@
 //! The list of a scheduler's background duties.
 use std::sync::{Arc, atomic::AtomicBool};
 
-use ancho_common::{compute::Compute, duty::Supervisor, plan::channels::Channels};
 use ancho_control::{
     raft::RaftNode,
     sessions::{SessionManager, absence::Absence},
 };
+use ancho_core::{compute::Compute, duty::Supervisor};
+use ancho_exec::plan::channels::Channels;
 use tokio::time::Instant;
 
 use crate::{

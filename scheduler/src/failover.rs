@@ -1,13 +1,13 @@
 //! The messages of a failover: suspicions to the leader, and a new leader's address to the executors.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_control::{placement::failover::Suspicion, raft::RaftNode, sessions::SessionManager};
+use ancho_core::{
     error::{Error, Result},
     node_calls::{self, NodeCalls, decode, encode},
-    plan::channels::Channels,
     probe::{LEADER_CALL, TICK},
 };
-use ancho_control::{placement::failover::Suspicion, raft::RaftNode, sessions::SessionManager};
+use ancho_exec::plan::channels::Channels;
 use futures::future::join_all;
 use serde::Serialize;
 use tokio::sync::watch;

@@ -8,15 +8,13 @@ mod stored;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_connectors::file::{notes, with_file_names};
+use ancho_core::{
     error::{Error, Result},
     notice::Notices,
     spec::source::{SourceSpec, data_format::Format, long_option_name},
 };
-use ancho_connectors::{
-    Columns,
-    file::{notes, with_file_names},
-};
+use ancho_files::Columns;
 use ancho_planner::catalog::files::FileOpener;
 use ancho_sql::ast::file_calls::FileCall;
 use datafusion::{catalog::TableProvider, execution::SessionState};

@@ -1,7 +1,7 @@
 //! The filter counts behind `system.clustering_advice`: this scheduler's, and those that the others report.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::node_calls::{NodeCalls, decode, encode};
+use ancho_core::node_calls::{NodeCalls, decode, encode};
 use ancho_planner::{
     catalog::clustering::ObservedFilters,
     clustering::counts::{FilterCounts, Observed},

@@ -4,17 +4,17 @@
 //! each statement of a transaction goes to the current owners.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    state::{ClusterState, Command, MoveAction, MovePhase, MoveStep},
+};
+use ancho_core::{
     clock::now_ms,
     duty::Wakeups,
     error::{ErrorKind, Result},
     ids::PartitionId,
     node_calls::{NodeCalls, decode, encode},
     release::ClusterVersion,
-};
-use ancho_control::{
-    raft::{RaftNode, submit::propose},
-    state::{ClusterState, Command, MoveAction, MovePhase, MoveStep},
 };
 use futures::StreamExt;
 

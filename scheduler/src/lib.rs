@@ -49,7 +49,6 @@ mod authorization;
 mod background;
 mod cold_tier;
 mod collector;
-mod compat;
 mod compute_groups;
 mod context;
 mod datasets;
@@ -88,25 +87,7 @@ mod version_pins;
 mod working_columns;
 mod write;
 
-pub use ancho_control::{placement, raft, sessions, state};
-
-/// The Flight SQL and HTTP front ends.
-pub mod frontend {
-    pub use ancho_frontend::{
-        CatalogListing, FrontendExtras, FrontendOptions, Frontends, FrontendsHandle, PreparedStatement, QueryStream,
-        Readiness, SharedService, SqlService, StatementKind, TableInfo, TableType, auth, binding, caller, connection,
-        edge, flight, handle, http, ingest_options, jobs, metrics, placeholders, request, returned, script, server,
-        service, session, split, statements, status,
-    };
-    #[doc(hidden)]
-    pub use ancho_frontend::{Result, sql_service};
-}
-
-pub use self::{
-    compat::{planner, query, snapshots},
-    node::{Scheduler, SchedulerHandle, SchedulerOptions},
-};
-#[doc(hidden)]
+pub use self::node::{Scheduler, SchedulerHandle, SchedulerOptions};
 pub use self::{
     snapshot::journals::clean as clean_journals,
     statements::{ingest::ingested_table, statement::Statement},

@@ -1,7 +1,12 @@
 //! A scheduler process: its parts, started in order and stopped in order.
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    placement::{self, PlacementPolicy},
+    raft::{RaftNode, RaftOptions, SchedulerService},
+    sessions::{SessionManager, SessionOptions, absence::Absence, moving::MovingOptions},
+};
+use ancho_core::{
     compute::{Compute, OnCompute},
     duty::Supervisor,
     error::{Error, Result},
@@ -9,20 +14,15 @@ use ancho_common::{
     machine::spill_limit,
     node_calls::NodeCalls,
     object_stores::ObjectStores,
-    plan::{
-        budget::SharedPool,
-        channels::Channels,
-        running::RunningQueries,
-        session::{WorkerParts, worker_with_sources},
-    },
     rpc,
     spool::Budget,
     tls::{Listener, Port},
 };
-use ancho_control::{
-    placement::{self, PlacementPolicy},
-    raft::{RaftNode, RaftOptions, SchedulerService},
-    sessions::{SessionManager, SessionOptions, absence::Absence, moving::MovingOptions},
+use ancho_exec::plan::{
+    budget::SharedPool,
+    channels::Channels,
+    running::RunningQueries,
+    session::{WorkerParts, worker_with_sources},
 };
 use ancho_frontend::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle, postgres::PostgresOptions};
 use ancho_planner::session::Sessions;
@@ -132,26 +132,20 @@ impl SchedulerOptions {
 
 /// Settings that came after [`SchedulerOptions`], where a new field would break callers that list them all.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct StartOptions {
     /// Longest time for planning one statement.
     pub planning_timeout: Duration,
     /// With this URL, a scheduler that is no member forms no group: it waits until that scheduler's cluster adds it.
     pub join: Option<String>,
     /// `replicas` of the tables that are created without that option while this scheduler leads.
-    #[doc(hidden)]
     pub default_replicas: usize,
     /// Where clients reach Flight SQL; by default its port on the advertised host.
-    #[doc(hidden)]
     pub advertise_flight_url: Option<String>,
     /// When a table without `PARTITION BY` gets partitions.
-    #[doc(hidden)]
     pub growth: placement::growth::GrowthPolicy,
     /// Disk space with which results and ingestions survive the loss of an executor; zero turns that off.
-    #[doc(hidden)]
     pub spool_bytes: u64,
     /// The range from which a follower draws its wait for the leader, after a lease as long as the maximum.
-    #[doc(hidden)]
     pub election_timeout: (Duration, Duration),
     /// Refreshes that run at a time while this scheduler leads.
     pub refresh_concurrency: usize,
@@ -162,13 +156,11 @@ pub struct StartOptions {
     /// Holds the datasets and locations of admins to [`SchedulerOptions::local_files`] too.
     pub restrict_local_files: bool,
     /// Keys and other secrets that only admins may read, even inside [`SchedulerOptions::local_files`].
-    #[doc(hidden)]
     pub private_files: Vec<PathBuf>,
     /// Longest time for a statement whose session sets none; zero for no limit.
     pub statement_timeout: Duration,
     /// How many statements run and wait.
     pub admission: AdmissionOptions,
-    #[doc(hidden)]
     pub postgres: PostgresOptions,
 }
 
@@ -267,7 +259,7 @@ impl Scheduler {
             advertise_flight_url,
             postgres,
         } = more;
-        let most = ancho_common::durability::MAX_REPLICAS;
+        let most = ancho_core::durability::MAX_REPLICAS;
         if !(1..=most).contains(&default_replicas) {
             return Err(Error::invalid(format!("--default-replicas must be from 1 to {most}, not {default_replicas}")));
         }
@@ -275,7 +267,7 @@ impl Scheduler {
         let audit = AuditLog::open(audit_log.as_deref())?;
         if options.metrics.is_some() {
             // Before any task starts: what is set without a recorder is lost.
-            ancho_common::recorder::start()?;
+            ancho_core::recorder::start()?;
         }
         let started = Instant::now();
         let (listener, internal_addr) = listen(options.internal).await?;
@@ -395,7 +387,7 @@ impl Scheduler {
         let exposed: Vec<SocketAddr> =
             [options.flight].into_iter().chain(options.http).chain(postgres.address).collect();
         extras.postgres = postgres;
-        warn_if_exposed(&exposed, auth.is_some(), ancho_common::tls::is_served_on(Port::Flight));
+        warn_if_exposed(&exposed, auth.is_some(), ancho_core::tls::is_served_on(Port::Flight));
         if let Some(auth) = auth {
             extras.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
         }
@@ -448,7 +440,7 @@ fn advertised(options: &SchedulerOptions, bound: SocketAddr) -> Result<String> {
 }
 
 fn flight_url(internal: &Url, bound: SocketAddr) -> String {
-    let scheme = if ancho_common::tls::is_served_on(Port::Flight) { "grpc+tls" } else { "grpc+tcp" };
+    let scheme = if ancho_core::tls::is_served_on(Port::Flight) { "grpc+tls" } else { "grpc+tcp" };
     format!("{scheme}://{}:{}", internal.host_str().unwrap_or_default(), bound.port())
 }
 
@@ -523,7 +515,6 @@ impl SchedulerHandle {
     }
 
     /// Where PostgreSQL clients connect.
-    #[doc(hidden)]
     #[must_use]
     pub fn postgres_addr(&self) -> Option<SocketAddr> {
         self.frontends.as_ref()?.postgres_addr

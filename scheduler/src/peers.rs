@@ -1,12 +1,12 @@
 //! Named calls to the other schedulers. They answer with the handlers of their [`node_calls::NodeCalls`].
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::{
+use ancho_control::raft::RaftNode;
+use ancho_core::{
     error::{Error, Result},
     node_calls::{self, NodeCalls, decode, encode},
-    plan::channels::Channels,
 };
-use ancho_control::raft::RaftNode;
+use ancho_exec::plan::channels::Channels;
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 

@@ -1,14 +1,14 @@
 //! What the statement of a request needs, kept so that each attempt checks it on the state that it reads.
 use std::collections::BTreeSet;
 
-use ancho_common::{
+use ancho_control::state::{Access, ClusterState, Owned, Privilege, TableName, functions::Signature};
+use ancho_core::{
     alter::visible,
     dialect::SqlDialect,
     error::{Error, Result},
     identity::Role,
     spec::settings::keeps_repeats,
 };
-use ancho_control::state::{Access, ClusterState, Owned, Privilege, TableName, functions::Signature};
 use ancho_frontend::request::{Principal, RequestContext};
 use ancho_planner::catalog::policies::Action;
 

@@ -9,8 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{dialect::SqlDialect, identity::Role};
 use ancho_control::state::ClusterState;
+use ancho_core::{dialect::SqlDialect, identity::Role};
 use ancho_frontend::request::{Principal, RequestContext};
 use ancho_planner::{catalog::scope::Scope, reuse::basis::Basis};
 use arrow::{array::RecordBatch, util::display::array_value_to_string};

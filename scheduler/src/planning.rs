@@ -1,7 +1,7 @@
 //! Planning on the compute runtime, under the limits on a statement's text and on time.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{compute::Compute, error::Result};
+use ancho_core::{compute::Compute, error::Result};
 use ancho_frontend::request::RequestContext;
 use ancho_sql::limits;
 use tokio_util::sync::CancellationToken;

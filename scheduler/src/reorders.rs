@@ -1,15 +1,15 @@
 //! The schedulers' part in ordering tables by use: they tell the executors of their scans, and gather what came of it.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::raft::RaftNode;
+use ancho_core::{
     error::Result,
     node_calls::{self, decode, encode},
-    plan::{
-        channels::Channels,
-        layout_calls::{REORDERS_CALL, Reorder, SCANS_CALL},
-    },
 };
-use ancho_control::raft::RaftNode;
+use ancho_exec::plan::{
+    channels::Channels,
+    layout_calls::{REORDERS_CALL, Reorder, SCANS_CALL},
+};
 use ancho_planner::{catalog::reorders::ReorderReports, clustering::counts::FilterCounts};
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};

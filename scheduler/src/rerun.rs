@@ -1,7 +1,7 @@
 //! Statements that lacked memory because of other queries. They run again one at a time, so as not to fail each other again.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::error::{Error, Refinement, Result};
+use ancho_core::error::{Error, Refinement, Result};
 use ancho_frontend::caller::Caller;
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use metrics::{counter, describe_counter};

@@ -6,11 +6,11 @@ use std::{
     time::Instant,
 };
 
-use ancho_common::{
+use ancho_control::state::{AccessVersion, ClusterState, Table, View, functions::FunctionsVersion};
+use ancho_core::{
     spec::results_cache::ResultsCacheOptions,
     tree::{PlanTree, Tree},
 };
-use ancho_control::state::{AccessVersion, ClusterState, Table, View, functions::FunctionsVersion};
 use ancho_frontend::{request::RequestContext, service::QueryStream, split::encoded_bytes};
 use ancho_planner::reuse::ReusablePlan;
 use arrow::{

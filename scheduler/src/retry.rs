@@ -1,8 +1,8 @@
 //! Trying again: a statement whose partition has no serving owner waits for one, as long as nothing was sent or changed.
 use std::{future::Future, sync::Arc, time::Duration};
 
-use ancho_common::error::{Condition, Error, ErrorKind, Refinement, Result};
 use ancho_control::{raft::RaftNode, state::ClusterState};
+use ancho_core::error::{Condition, Error, ErrorKind, Refinement, Result};
 use ancho_planner::{catalog::past::Refusal, options::PlanOptions, refusal::PlanResult};
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use futures::FutureExt;

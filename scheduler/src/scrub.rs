@@ -1,18 +1,18 @@
 //! The schedulers' part in the executors' scrub: they say where copies of a file may be, and gather the findings.
 use std::time::Duration;
 
-use ancho_common::{
-    error::{Error, Result},
-    ids::PartitionId,
-    node_calls::{self, NodeCalls, decode, encode},
-    plan::channels::Channels,
-    scrub::{PackedSources, RepairSources, SOURCES_CALL, STATUS_CALL, ScrubStatus},
-    snapshot::{SnapshotLocation, names, pack},
-};
 use ancho_control::{
     raft::RaftNode,
     state::{ClusterState, JournalEntry},
 };
+use ancho_core::{
+    error::{Error, Result},
+    ids::PartitionId,
+    node_calls::{self, NodeCalls, decode, encode},
+    scrub::{PackedSources, RepairSources, SOURCES_CALL, STATUS_CALL, ScrubStatus},
+    snapshot::{SnapshotLocation, names, pack},
+};
+use ancho_exec::plan::channels::Channels;
 use ancho_planner::catalog::scrub::{ScrubReport, ScrubReports};
 use bytes::Bytes;
 use futures::future::join_all;

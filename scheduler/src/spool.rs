@@ -1,12 +1,12 @@
 //! Batches that a statement keeps for its next attempt: the last few in memory, the others in a temporary file.
 use std::{fmt::Display, io::BufWriter, ops::Range, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     disk::Disk,
     error::{Error, Result},
-    functions::vectorized::views::compact_batch,
     spool::{Budget, QUOTA_METRIC, SpoolFile},
 };
+use ancho_semantics::functions::vectorized::views::compact_batch;
 use arrow::{
     array::RecordBatch,
     ipc::{reader::StreamReader, writer::StreamWriter},

@@ -1,17 +1,17 @@
 //! The leader's duty that gives tables without `PARTITION BY` the layout that their size and the executors call for.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    placement::growth,
+    state::{ClusterState, Table, relayout::RelayoutPhase},
+};
+use ancho_core::{
     clock::now_ms,
     compute::Compute,
     duty::{Wakeups, fail_on_panic},
     error::Result,
     ids::TableId,
     partition::PartitionSpec,
-};
-use ancho_control::{
-    placement::growth,
-    state::{ClusterState, Table, relayout::RelayoutPhase},
 };
 use ancho_planner::{catalog::table::AnchoTable, options::PlanOptions};
 use arrow::{array::AsArray, datatypes::Int64Type};

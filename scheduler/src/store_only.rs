@@ -1,8 +1,9 @@
 //! Which tables depend on the object store for reads, for the cluster status.
 use std::collections::BTreeMap;
 
-use ancho_common::{node_calls::decode, plan::channels::Channels, snapshot::STORE_ONLY_CALL};
 use ancho_control::raft::RaftNode;
+use ancho_core::{node_calls::decode, snapshot::STORE_ONLY_CALL};
+use ancho_exec::plan::channels::Channels;
 use serde_json::Value;
 
 use crate::survey;

@@ -1,8 +1,9 @@
 //! Asks all schedulers, and the executors that are up, about themselves.
 use std::time::Duration;
 
-use ancho_common::{node_calls, plan::channels::Channels};
 use ancho_control::raft::RaftNode;
+use ancho_core::node_calls;
+use ancho_exec::plan::channels::Channels;
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use serde_json::Value;

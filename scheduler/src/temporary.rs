@@ -9,11 +9,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{duty::Wakeups, ids::TableId};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, ObjectChange, TEMPORARY_SCHEMA},
 };
+use ancho_core::{duty::Wakeups, ids::TableId};
 use ancho_frontend::session::Session;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;

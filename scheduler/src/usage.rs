@@ -5,13 +5,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_control::raft::RaftNode;
+use ancho_core::{
     clock::now_ms,
     node_calls::decode,
-    plan::channels::Channels,
     usage::{USAGE_CALL, Usage},
 };
-use ancho_control::raft::RaftNode;
+use ancho_exec::plan::channels::Channels;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -111,7 +111,7 @@ fn series(samples: &[Sample], node: &Node) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::usage::StatementTotals;
+    use ancho_core::usage::StatementTotals;
 
     use super::*;
 

@@ -8,17 +8,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
-    error::Result,
-    holds::PIN_CALL,
-    ids::PartitionId,
-    node_calls::{self, encode},
-    plan::{channels::Channels, running::RunningQuery},
-};
 use ancho_control::{
     raft::RaftNode,
     state::{ClusterState, Table},
 };
+use ancho_core::{
+    error::Result,
+    holds::PIN_CALL,
+    ids::PartitionId,
+    node_calls::{self, encode},
+};
+use ancho_exec::plan::{channels::Channels, running::RunningQuery};
 use ancho_planner::attempt::used_tables::UsedTables;
 use futures::future::join_all;
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! Which working columns a statement uses, on any scheduler. The others are abandoned.
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     alter::working_name,
     node_calls::{NodeCalls, decode, encode},
 };

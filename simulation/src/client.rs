@@ -2,8 +2,8 @@
 //! patience is up.
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::ids::PartitionId;
 use ancho_control::state::TableName;
+use ancho_core::ids::PartitionId;
 use rand::Rng;
 
 use crate::{

@@ -1,7 +1,7 @@
 //! What a process may touch while it handles one event.
 use std::time::{Duration, Instant};
 
-use ancho_common::{ids::PartitionId, snapshot::StoredObject};
+use ancho_core::{ids::PartitionId, snapshot::StoredObject};
 use rand::{Rng, rngs::StdRng};
 use uuid::Uuid;
 

@@ -2,7 +2,7 @@
 //! writes. A row is a number: that of the operation that added it, and one more digit.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_common::ids::{ExecutorId, PartitionId, WriteId};
+use ancho_core::ids::{ExecutorId, PartitionId, WriteId};
 
 /// A client's operation; also the type of a row.
 pub type Operation = u64;

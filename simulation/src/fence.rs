@@ -3,11 +3,11 @@
 //! The product has no switch for that. A check compares a token in a command with the state, so the simulation overwrites
 //! the token with the expected value just before `apply`. The other checks are skipped where a simulated process calls them.
 //! A hold on data files is hidden from the sweep: in its roots, its state or the executors' answers.
-use ancho_common::{ids::PartitionId, release::Release};
 use ancho_control::state::{
     ClusterState, Command, MoveAction, StagedPart,
     relayout::{RelayoutChange, RelayoutStep},
 };
+use ancho_core::{ids::PartitionId, release::Release};
 
 macro_rules! fences {
     ($($name:ident)*) => {

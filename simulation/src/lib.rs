@@ -30,7 +30,6 @@ pub mod context;
 pub mod disk;
 pub mod executor;
 pub mod fault;
-#[doc(hidden)]
 pub mod fence;
 mod files;
 pub mod message;

@@ -4,11 +4,11 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{Request, Response, TableName, Uploaded};
+use ancho_core::{
     error::ErrorKind,
     ids::{ExecutorId, PartitionId, WriteId},
 };
-use ancho_control::state::{Request, Response, TableName, Uploaded};
 use ancho_proto::v1;
 
 use crate::{

@@ -8,13 +8,13 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
-    ids::{ExecutorId, PartitionId, RequestId, TableId, WriteId},
-    release::ClusterVersion,
-};
 use ancho_control::state::{
     AddedCommand, AnyCommand, ClusterState, Command, CommittedPart, Liveness, Outcome, Partition, Request, Response,
     TableName, violations,
+};
+use ancho_core::{
+    ids::{ExecutorId, PartitionId, RequestId, TableId, WriteId},
+    release::ClusterVersion,
 };
 use ancho_executor::session::Lease;
 

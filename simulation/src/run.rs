@@ -36,7 +36,6 @@ pub fn run(seed: u64, traced: bool) -> Report {
 }
 
 /// Runs a seed with some checks removed. Also returns how often it reached each situation.
-#[doc(hidden)]
 #[must_use]
 pub fn run_without(fences: &[Fence], seed: u64, traced: bool) -> (Report, BTreeMap<&'static str, u64>) {
     let mut world = World::without(fences, seed, traced);

@@ -2,7 +2,7 @@
 //! requests fail before they take effect or after.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_core::{
     ids::{PartitionId, TableId, WriteId},
     snapshot::{Head, SnapshotLocation},
 };

@@ -35,7 +35,6 @@ pub fn generate(dir: &Path, scale: f64) -> anyhow::Result<Dataset> {
 }
 
 /// As [`generate`], for any suite. Each needs a directory of its own.
-#[doc(hidden)]
 pub fn generate_suite(suite: Suite, dir: &Path, scale: f64) -> anyhow::Result<Dataset> {
     generate_tables(suite.name(), &[suite.fact()], dir, scale)
 }

@@ -5,14 +5,12 @@ mod queries;
 
 use crate::tpch::Query;
 
-#[doc(hidden)]
 pub use generate::generate_suite;
 pub(crate) use generate::generate_tables;
 pub use generate::{DEFAULT_BUCKETS, generate};
 pub use queries::QUERIES;
 
 /// A set of tables with its queries. No two suites share a query number.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Suite {
     Shop,

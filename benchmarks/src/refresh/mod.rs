@@ -9,6 +9,5 @@ mod workload;
 pub use files::AppendFiles;
 pub use orders::{Mode, Orders};
 pub use report::{CopyTimes, NodeMemory, RefreshReport, StreamFigures};
-#[doc(hidden)]
 pub use shops::{DatabaseFigures, Shops};
 pub use workload::{Observed, Workload};

@@ -73,7 +73,6 @@ impl DuckDbEngine {
     ///
     /// # Errors
     /// When the file cannot be copied or opened.
-    #[doc(hidden)]
     pub async fn restart_with(&mut self, memory_bytes: Option<u64>, scratch: bool) -> anyhow::Result<()> {
         if let Some(bytes) = memory_bytes {
             self.database.add_setting(format!("SET memory_limit = '{bytes}B'"));

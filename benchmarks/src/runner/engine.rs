@@ -75,43 +75,36 @@ pub trait SqlEngine: Send {
     }
 
     /// Runs a statement that writes, and returns its row count.
-    #[doc(hidden)]
     async fn run_update(&mut self, _sql: &str) -> anyhow::Result<i64> {
         anyhow::bail!("writes are not supported for {}", self.name())
     }
 
     /// Runs queries while another connection writes.
-    #[doc(hidden)]
     async fn run_mixed(&mut self, _load: &MixedLoad) -> anyhow::Result<MixedRun> {
         anyhow::bail!("a second connection is not supported for {}", self.name())
     }
 
     /// Stops the engine and starts it again on the same files.
-    #[doc(hidden)]
     async fn restart_processes(&mut self) -> anyhow::Result<()> {
         anyhow::bail!("restarts are not supported for {}", self.name())
     }
 
     /// The names and IDs of its processes on this machine, where they are known.
-    #[doc(hidden)]
     fn process_ids(&self) -> Vec<(String, u32)> {
         Vec::new()
     }
 
     /// The files and directories that hold its tables, where they are known.
-    #[doc(hidden)]
     fn stored_paths(&self) -> Vec<PathBuf> {
         Vec::new()
     }
 
     /// The peak memory that it had at this point, if it only repeats recorded runs.
-    #[doc(hidden)]
     fn recorded_peak_bytes(&self) -> Option<u64> {
         None
     }
 
     /// The size that its files had, if it only repeats recorded runs.
-    #[doc(hidden)]
     fn recorded_stored_bytes(&self) -> Option<u64> {
         None
     }

@@ -44,29 +44,23 @@ pub use clickhouse::ClickHouseEngine;
 #[cfg(not(feature = "no-bench"))]
 pub use clients::{ClientsReport, ClientsResult, run_clients};
 #[cfg(not(feature = "no-bench"))]
-#[doc(hidden)]
 pub use conditions::{Conditions, Restart, Writes};
 #[cfg(not(feature = "no-bench"))]
 pub use duckdb::DuckDbEngine;
 pub use engine::{ClientRun, ConcurrentRun, SqlEngine, TimedResult};
 pub use flight_sql::FlightSqlEngine;
 #[cfg(not(feature = "no-bench"))]
-#[doc(hidden)]
 pub use growth::Growth;
 #[cfg(not(feature = "no-bench"))]
-#[doc(hidden)]
 pub use measurement::{Measurement, Observations, stored_bytes, unix_seconds};
 #[cfg(not(feature = "no-bench"))]
 pub(crate) use measurement::{geometric_mean_ms, stored_files};
-#[doc(hidden)]
 pub use mixed::{MixedLoad, MixedRun, Timing};
 #[cfg(not(feature = "no-bench"))]
-#[doc(hidden)]
 pub use recording::record;
 #[cfg(not(feature = "no-bench"))]
 pub use report::{EngineResult, QueryReport, Report};
 #[cfg(not(feature = "no-bench"))]
-#[doc(hidden)]
 pub use suite::run_under;
 #[cfg(not(feature = "no-bench"))]
 pub use suite::{SuiteOptions, run_suite, run_workload};

@@ -163,7 +163,6 @@ impl StoreProxy {
     ///
     /// # Errors
     /// No port is free.
-    #[doc(hidden)]
     pub async fn behind(link: Link, server: &str) -> anyhow::Result<Self> {
         let network = Network { latency: link.latency, up: Lane::new(link), down: Lane::new(link) };
         Self::listen(Ipv4Addr::LOCALHOST, server, Some(network)).await
@@ -224,27 +223,23 @@ impl StoreProxy {
     }
 
     /// All that has passed so far.
-    #[doc(hidden)]
     #[must_use]
     pub fn traffic(&self) -> Traffic {
         *self.shared.traffic()
     }
 
     /// From now on, writes whose keys have this part wait until they are released.
-    #[doc(hidden)]
     pub fn hold_writes(&self, part: &'static str) {
         self.shared.held().part = Some(part);
     }
 
     /// How many such writes have come.
-    #[doc(hidden)]
     #[must_use]
     pub fn held_writes(&self) -> usize {
         self.shared.held().arrived
     }
 
     /// Lets the first `count` of them go on, also those that are yet to come.
-    #[doc(hidden)]
     pub fn release_writes(&self, count: usize) {
         self.shared.held().released = count;
     }

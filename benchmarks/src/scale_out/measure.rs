@@ -44,7 +44,6 @@ impl ScaleOut {
 
     /// The CPU times of one cluster, and each query's median elapsed seconds. `limit` is called with `true` before the
     /// timed runs and with `false` after them, so that warming up runs at full speed.
-    #[doc(hidden)]
     pub async fn time(
         &mut self,
         executors: usize,
@@ -70,7 +69,6 @@ impl ScaleOut {
     }
 
     /// The number of rows of each query that has run.
-    #[doc(hidden)]
     pub fn row_counts(&self) -> BTreeMap<usize, usize> {
         self.answers.iter().map(|(number, rows)| (*number, rows.rows.len())).collect()
     }

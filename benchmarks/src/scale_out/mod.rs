@@ -13,7 +13,6 @@ mod trino;
 pub use measure::{ScaleOut, cpu_seconds};
 pub use report::{ClusterCpu, QueryCpu, ScaleOutReport};
 
-#[doc(hidden)]
 pub use self::{
     chart::chart,
     curve::{Curve, Point},

@@ -47,7 +47,6 @@ impl Side<'_> {
 
 impl ShortBench {
     /// As [`ShortBench::postgres`], and then the same clients against the port at `url`.
-    #[doc(hidden)]
     pub async fn postgres_and_port(&mut self, url: &str) -> anyhow::Result<()> {
         let Some(server) = self.measured_postgres().await? else { return Ok(()) };
         let sides = [url, "postgres"].map(|database| Side { server: &server, database });
@@ -62,7 +61,6 @@ impl ShortBench {
     }
 
     /// Only the prepared look-ups and inserts of [`ShortBench::postgres_and_port`].
-    #[doc(hidden)]
     pub async fn prepared_through_port(&mut self, url: &str) -> anyhow::Result<()> {
         let Some(server) = self.filled_postgres().await? else { return Ok(()) };
         let sides = [url, "postgres"].map(|database| Side { server: &server, database });

@@ -117,7 +117,6 @@ pub fn write_parquet(
 ///
 /// # Errors
 /// As [`write_parquet`].
-#[doc(hidden)]
 pub fn write_part(dir: &Path, scale: f64, part: u32, parts: u32, files: u32) -> anyhow::Result<BTreeMap<String, u64>> {
     ensure!((1..=parts).contains(&part), "part {part} of {parts} does not exist");
     let mut jobs = prepare(dir, files)?;

@@ -24,7 +24,6 @@ pub struct ReadCache {
 }
 
 /// Where the bytes of a [`ReadCache`] are.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CacheBytes {
     pub footers: u64,
@@ -52,25 +51,21 @@ impl ReadCache {
     }
 
     /// The same, but chunks that are cheap to read again from the page cache take only `copy_bytes`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_segments_by_need(self, bytes: u64, copy_bytes: u64) -> Self {
         Self { segments: Arc::new(Segments::by_need(bytes, copy_bytes)), ..self }
     }
 
     /// Evicts segments that were not used for ten minutes, if they grow by need.
-    #[doc(hidden)]
     pub fn release_idle(&self) {
         self.segments.release_idle();
     }
 
     /// Leaves so many bytes of the segments' limit to others, until the next call.
-    #[doc(hidden)]
     pub fn lend(&self, bytes: u64) {
         self.segments.lend(bytes);
     }
 
-    #[doc(hidden)]
     pub fn bytes(&self) -> CacheBytes {
         CacheBytes {
             footers: self.footers.bytes_of(Class::Costly),

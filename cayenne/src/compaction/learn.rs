@@ -14,7 +14,6 @@ use crate::schema::TableSchema;
 
 impl Partition {
     /// Says whether compaction may choose an order, and whether the partition's `row_order` is only a guess.
-    #[doc(hidden)]
     pub fn set_reordering(&self, is_on: bool, is_inferred: bool) {
         let mut state = self.inner.order.lock();
         (state.is_off, state.is_inferred) = (!is_on, is_inferred);
@@ -22,7 +21,6 @@ impl Partition {
 
     /// Counts scans with a selective filter on the columns `filtered`, and which gain from an order of `others` too.
     /// Answers whether [`compact`](Self::compact) has something to weigh.
-    #[doc(hidden)]
     pub fn note_scans(&self, filtered: &[String], others: &[String], scans: u64) -> bool {
         let is_large = self.inner.state.lock().current().summary.rows >= 2 * MIN_ROWS;
         if scans == 0 || !is_large || !self.may_reorder() {
@@ -36,7 +34,6 @@ impl Partition {
     }
 
     /// The learned order that is in force, with the present names of its columns.
-    #[doc(hidden)]
     pub fn learned_order(&self) -> Option<LearnedOrder> {
         let schema = self.inner.schema();
         let learned = self.learned_in(&schema)?;

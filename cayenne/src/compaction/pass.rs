@@ -107,13 +107,11 @@ impl Partition {
     }
 
     /// Has [`compact`](Self::compact) merge only small files for a while, so that versions stay cheap to compare.
-    #[doc(hidden)]
     pub fn keep_large_files(&self, time: Duration) {
         *self.inner.large_files_kept.write() = Some(Instant::now() + time);
     }
 
     /// Turns [`compact`](Self::compact) off or on again, for a partition that copies the files of another one.
-    #[doc(hidden)]
     pub fn keep_files(&self, keeps: bool) {
         self.inner.keeps_files.store(keeps, std::sync::atomic::Ordering::Relaxed);
     }

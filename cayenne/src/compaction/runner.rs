@@ -87,7 +87,6 @@ impl CompactionRunner {
 
     /// As [`start`](Self::start). Each thread first calls `on_thread_start`, except those for partitions
     /// whose files pile up.
-    #[doc(hidden)]
     pub fn start_with_thread_hook(options: CompactionRunnerOptions, on_thread_start: fn()) -> Result<Self> {
         let threads = options.threads.max(1);
         // First: what can fail must not leave a runtime behind, which cannot be dropped everywhere.

@@ -27,7 +27,6 @@ impl PinnedVersion {
     ///
     /// # Errors
     /// As [`scan`](crate::scan).
-    #[doc(hidden)]
     pub async fn get_with_row_ids(&self, request: GetRequest<'_>, may_read: bool) -> Result<GetOutcome> {
         outcome(get(self, request, if may_read { Effort::Read } else { Effort::Memory }).await)
     }

@@ -47,7 +47,6 @@ fn claim_of(partition: &Partition, keyed: &Keyed, now: Instant) -> Option<Claim>
 
 impl Partition {
     /// Undoes [`share_key_memory`], so that `key_memory_bytes` bounds the index again. Blocks while the index is updated.
-    #[doc(hidden)]
     pub fn stop_sharing_key_memory(&self) {
         if let Some(keyed) = self.inner.unique_key() {
             keyed.with_index(|indexed| indexed.is_shared = false);

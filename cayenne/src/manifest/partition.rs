@@ -176,7 +176,6 @@ impl ManifestFile {
     }
 
     /// Whether the partition in `dir` has it in two pieces, and so not under its [name](Self::name). Blocks.
-    #[doc(hidden)]
     pub fn is_in_pieces(&self, dir: &std::path::Path) -> bool {
         crate::format::local_file::is_in_pieces(&dir.join(self.name()))
     }

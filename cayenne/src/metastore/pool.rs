@@ -57,7 +57,6 @@ struct Member {
 
 /// What the metastores of this process take. Those in memory and those that are only read do not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MetastoreUsage {
     /// How many are open.
     pub open: u64,

@@ -44,7 +44,6 @@ impl Partition {
     ///
     /// # Errors
     /// [`Error::ColdUnavailable`](crate::Error::ColdUnavailable), and those of the disk. The file stays readable.
-    #[doc(hidden)]
     pub async fn evict(&self, file: Uuid, folder: &StoreFolder) -> Result<Eviction> {
         self.inner.check_writable()?;
         let pin = self.pin(None)?;
@@ -92,7 +91,6 @@ impl Partition {
     ///
     /// # Errors
     /// As [`evict`](Self::evict).
-    #[doc(hidden)]
     pub async fn redirect_remote_files(&self, folder: &StoreFolder) -> Result<()> {
         let files: Vec<Arc<DataFile>> = self.inner.state.lock().living_files().cloned().collect();
         for file in files {
@@ -117,7 +115,6 @@ impl Partition {
     ///
     /// # Errors
     /// Those of [`scan`](crate::scan) and of the disk.
-    #[doc(hidden)]
     pub async fn filter_remote_keys(&self) -> Result<()> {
         let (pin, Some(keyed)) = (self.pin(None)?, self.inner.unique_key()) else { return Ok(()) };
         for file in pin.files().iter().map(|entry| &entry.file) {

@@ -33,7 +33,6 @@ impl Partition {
     /// # Errors
     /// [`Error::ColdUnavailable`], [`Error::FileDamaged`], [`Error::NoRoomForCopy`] and those of the disk. The blocks that
     /// have come stay.
-    #[doc(hidden)]
     pub async fn fill(&self, file: Uuid) -> Result<()> {
         let (inner, pin) = (&self.inner, self.pin(None)?);
         inner.check_writable()?;
@@ -61,7 +60,6 @@ impl Partition {
     ///
     /// # Errors
     /// Those of `fill`, but for a lack of room.
-    #[doc(hidden)]
     pub async fn warm(&self, files: &[Uuid], done: &(dyn Fn(u64) + Sync)) -> Result<()> {
         let Some(cache) = self.inner.disk_cache.get() else { return Ok(()) };
         let mut fitting = Vec::new();

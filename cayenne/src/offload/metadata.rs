@@ -36,7 +36,6 @@ const SMALL_FILTER: u64 = 64 << 10;
 
 impl Partition {
     /// From now on, large files have [`stored_metadata`](Self::stored_metadata). Release 0.2.0 would not purge it.
-    #[doc(hidden)]
     pub fn describe_uploads(&self) {
         self.inner.describes_uploads.store(true, Ordering::Relaxed);
     }
@@ -46,7 +45,6 @@ impl Partition {
     ///
     /// # Errors
     /// Those of reading the file.
-    #[doc(hidden)]
     pub async fn stored_metadata(&self, file: Uuid) -> Result<Option<Vec<u8>>> {
         let file = self.inner.known_file(file).filter(|_| self.inner.describes_uploads.load(Ordering::Relaxed));
         let Some(file) = file.filter(|file| file.summary.bytes > LARGEST_TAIL_FILE && !file.in_tail) else {

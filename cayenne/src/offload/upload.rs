@@ -62,7 +62,6 @@ impl Partition {
     ///
     /// # Errors
     /// See [`UploadError`]. The first object may be there.
-    #[doc(hidden)]
     pub async fn upload(&self, file: Uuid, store: &dyn ColdStore, keys: [String; 2]) -> Result<(), UploadError> {
         let gone = || Error::io("upload", self.inner.dir.join(layout::file_name(file)), io::ErrorKind::NotFound.into());
         let known = self.inner.known_file(file).ok_or_else(gone)?;

@@ -158,13 +158,11 @@ fn with_folder(file: &DataFile) -> Option<(Uuid, StoreFolder)> {
 
 impl Partition {
     /// Gives the partition the way to its remote files. It is not stored: without it, reading one is a retryable error.
-    #[doc(hidden)]
     pub fn set_disk_cache(&self, cache: &Arc<DiskCache>) {
         self.inner.disk_cache.get_or_init(|| Arc::clone(cache));
     }
 
     /// The files of the current version that may be remote, oldest first.
-    #[doc(hidden)]
     pub fn cached_files(&self) -> Vec<CachedFile> {
         let (files, now_ms) = (Arc::clone(&self.inner.state.lock().current().files), self.inner.options.clock.now_ms());
         let describe = |file: &DataFile| {
@@ -184,14 +182,12 @@ impl Partition {
     }
 
     /// The bytes of the current version's remote files.
-    #[doc(hidden)]
     pub fn remote_bytes(&self) -> u64 {
         let files = Arc::clone(&self.inner.state.lock().current().files);
         files.iter().filter(|entry| entry.file.remote().is_some()).map(|entry| entry.file.summary.bytes).sum()
     }
 
     /// The current version's remote files, with the folders that have their objects.
-    #[doc(hidden)]
     pub fn remote_files(&self) -> Vec<(Uuid, StoreFolder)> {
         let files = Arc::clone(&self.inner.state.lock().current().files);
         files.iter().filter_map(|entry| with_folder(&entry.file)).collect()
@@ -199,7 +195,6 @@ impl Partition {
 
     /// The files whose objects must not be deleted: the remote ones of all versions and staged writes, and those that are
     /// being evicted. One of the latter may have no object.
-    #[doc(hidden)]
     pub fn held_objects(&self) -> Vec<(Uuid, StoreFolder)> {
         // First, since an eviction may end in between.
         let mut found: Vec<(Uuid, StoreFolder)> =
@@ -211,14 +206,12 @@ impl Partition {
 
     /// The files that may become remote here or in a copy: those of the current version and of staged writes. Their objects
     /// in the partition's journal must not be deleted either.
-    #[doc(hidden)]
     pub fn evictable_files(&self) -> Vec<Uuid> {
         self.inner.state.lock().living_files().filter(|file| is_large(file)).map(|file| file.id).collect()
     }
 
     /// The files that a copy should have on disk before it serves, the most read first. While the primary key is in use, that
     /// is all of them: its index is built from local files.
-    #[doc(hidden)]
     pub fn hot_files(&self) -> Vec<Uuid> {
         let view = self.inner.state.lock().current().clone();
         let last_use = self.inner.unique_key().map(|keyed| keyed.demand.last_use(view.version, Instant::now()));

@@ -76,7 +76,6 @@ impl Partition {
 
     /// From now on, a new deletion vector is stored as its difference from the previous. Release 0.2.0 cannot open the
     /// partition after that.
-    #[doc(hidden)]
     pub fn store_vector_differences(&self) {
         self.inner.state.lock().stores_differences = true;
     }
@@ -86,7 +85,6 @@ impl Partition {
     ///
     /// # Errors
     /// Those of [`collect_garbage`](Self::collect_garbage).
-    #[doc(hidden)]
     pub async fn expire_versions_with(&self, file: Uuid) -> Result<bool> {
         let superseded = self.inner.state.lock().superseded_ms(file);
         let superseded = superseded.map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));

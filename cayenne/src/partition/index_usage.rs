@@ -6,7 +6,6 @@ use crate::partition::Partition;
 
 /// Of one index, at the current version.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct IndexUsage {
     /// Its columns, as `(a, b)`.
     pub index: String,

@@ -52,7 +52,6 @@ impl PinnedVersion {
     }
 
     /// The same version, whose scans have these [path columns](ancho_types::json_paths) after those of the table.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_json_paths(self, paths: &[FieldRef]) -> Self {
         Self { paths: (!paths.is_empty()).then(|| paths.into()), ..self }

@@ -194,7 +194,6 @@ impl DiskCache {
 
 impl Partition {
     /// Whether [`damage`](Self::damage) is about the object of a remote file.
-    #[doc(hidden)]
     pub fn has_corrupt_remote_file(&self) -> bool {
         self.inner.corrupt_files().iter().any(|file| file.remote().is_some())
     }

@@ -42,7 +42,6 @@ impl Partition {
     }
 
     /// From now on, new files that are not small store the frequent paths of `JSON` columns as columns too.
-    #[doc(hidden)]
     pub fn store_json_paths(&self) {
         self.inner.json_paths.store(true, Ordering::Relaxed);
     }

@@ -133,7 +133,6 @@ pub fn scan_cached(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<
 ///
 /// # Errors
 /// Those of [`scan`].
-#[doc(hidden)]
 pub fn scan_balanced(pins: &[PinnedVersion], request: &ScanRequest, max_used: usize) -> Result<Arc<dyn ExecutionPlan>> {
     scan_in(Mode::Balanced { max_used: max_used.max(1) }, pins, request)
 }
@@ -142,7 +141,6 @@ pub fn scan_balanced(pins: &[PinnedVersion], request: &ScanRequest, max_used: us
 ///
 /// # Errors
 /// Those of [`scan`].
-#[doc(hidden)]
 pub fn scan_plain(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
     scan_in(Mode::Plain, pins, request)
 }

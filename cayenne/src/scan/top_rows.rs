@@ -48,7 +48,6 @@ type Expr = Arc<dyn PhysicalExpr>;
 ///
 /// # Errors
 /// Those of [`scan_balanced`].
-#[doc(hidden)]
 pub fn scan_top(
     pins: &[PinnedVersion],
     request: &ScanRequest,

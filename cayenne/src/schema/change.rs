@@ -58,7 +58,6 @@ impl SchemaChange {
 }
 
 /// One of several changes that become one version.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub enum SchemaEdit {
     Change(SchemaChange),

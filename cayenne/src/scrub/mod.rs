@@ -62,7 +62,6 @@ pub enum FaultState {
 
 /// What [`Partition::scrub_file`] found.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Fault {
     /// Where.
     pub part: FaultPart,

@@ -34,7 +34,6 @@ use crate::partition::Partition;
 use crate::stats::DataSummary;
 
 /// What [`Partition::stage_difference`] found.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub enum Difference {
     /// The rows are the same, and nothing is staged.
@@ -58,7 +57,6 @@ impl Partition {
     ///
     /// # Errors
     /// As [`stage_copy`](Self::stage_copy). A file is named as in `wanted`.
-    #[doc(hidden)]
     pub async fn stage_difference(
         &self,
         write_id: Uuid,
@@ -106,7 +104,6 @@ impl Partition {
 
     /// Whether the current version has so many rows, all in copies that [`stage_difference`](Self::stage_difference) made of
     /// these files. Touches no disk.
-    #[doc(hidden)]
     pub fn has_copies_of(&self, files: &[Uuid], rows: u64) -> bool {
         let originals: HashSet<u64> = files.iter().map(|id| id.as_u64_pair().1).collect();
         let converted: HashSet<u64> = files.iter().map(|id| origin_mark(*id)).collect();

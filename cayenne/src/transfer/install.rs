@@ -92,7 +92,6 @@ pub struct InstallProgress {
 
 impl InstallProgress {
     /// Counts bytes that came after the installation.
-    #[doc(hidden)]
     pub fn add(&self, bytes: u64) {
         self.total_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.done_bytes.fetch_add(bytes, Ordering::Relaxed);

@@ -42,12 +42,9 @@ pub use crate::manifest::partition::{ManifestFile, PartitionManifest};
 pub use crate::manifest::run::ManifestRun;
 pub use crate::manifest::staged::StagedManifest;
 pub use align::Alignment;
-#[doc(hidden)]
 pub use cached::CachedPartition;
-#[doc(hidden)]
 pub use difference::Difference;
 pub use install::{InstallLimit, InstallOptions, InstallProgress};
-#[doc(hidden)]
 pub use remote::RemoteSource;
 pub use repair::Repair;
 pub use source::FileSource;

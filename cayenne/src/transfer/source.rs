@@ -38,7 +38,6 @@ pub trait FileSource: Debug + Send + Sync {
     }
 
     /// Where a copy may leave large files instead of fetching them.
-    #[doc(hidden)]
     fn remote(&self) -> Option<&super::RemoteSource> {
         None
     }

@@ -34,7 +34,6 @@ impl Partition {
     ///
     /// # Errors
     /// As there.
-    #[doc(hidden)]
     pub async fn alter_all(&self, write_id: Uuid, edits: Vec<SchemaEdit>) -> Result<()> {
         self.inner.check_writable()?;
         self.blocking("changing the columns", move |inner| stage(inner, write_id, &edits)).await
@@ -53,7 +52,6 @@ impl Partition {
     ///
     /// # Errors
     /// Of the metastore.
-    #[doc(hidden)]
     pub async fn committed_schema(&self) -> Result<SchemaRef> {
         let current = self.inner.schema();
         if !current.is_uncommitted() {

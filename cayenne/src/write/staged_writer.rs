@@ -176,7 +176,6 @@ impl StagedWriter {
     ///
     /// # Errors
     /// [`Error::SchemaChangeRefused`], and those of the metastore.
-    #[doc(hidden)]
     pub async fn use_uncommitted_columns(&mut self, edits: Vec<SchemaEdit>) -> Result<SchemaRef> {
         let base = self.files.shared_schema();
         let record = move |inner: &Arc<Inner>| -> Result<Arc<TableSchema>> {

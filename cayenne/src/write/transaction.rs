@@ -77,7 +77,6 @@ impl Partition {
 
     /// Names the writes of a transaction's savepoints, before a statement absorbs `staged`. Discarding a later write
     /// then brings the newest of them back.
-    #[doc(hidden)]
     pub fn keep_staged(&self, staged: Uuid, savepoints: &[Uuid]) {
         self.inner.state.lock().keep(staged, savepoints);
     }

@@ -24,7 +24,6 @@ pub(super) fn extended(
     Ok(TableSchema { id: base.uncommitted_id(), ..next_schema(inner, metastore, base, edits)? })
 }
 
-#[doc(hidden)]
 impl PinnedVersion {
     /// The same rows in the columns that these edits lead to.
     ///

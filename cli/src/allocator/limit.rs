@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{heap, machine::resident_bytes};
+use ancho_core::{heap, machine::resident_bytes};
 
 use super::{
     pool::{POOL, SMALLEST},

@@ -1,7 +1,7 @@
 //! Faults in part of an executor's heap while it starts, so that its first queries do not wait for the kernel to clear pages.
 use std::{hint::black_box, path::PathBuf, sync::mpsc, thread, time::Duration};
 
-use ancho_common::machine::directory_bytes_up_to;
+use ancho_core::machine::directory_bytes_up_to;
 
 use super::limit::{SMALL_MEMORY, free_without_purge};
 

@@ -4,7 +4,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::{error::Error, spec::ClusterSpec};
+use ancho_core::{error::Error, spec::ClusterSpec};
 
 pub use crate::apply::{ApplyReply, Change, send};
 use crate::{

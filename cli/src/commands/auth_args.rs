@@ -1,7 +1,7 @@
 //! The scheduler's flags for authentication.
 use std::{env, fs, path::PathBuf, time::Duration};
 
-use ancho_common::identity::Secret;
+use ancho_core::identity::Secret;
 use ancho_scheduler::authentication::{AuthOptions, JwksSource, JwtOptions};
 use anyhow::Context;
 

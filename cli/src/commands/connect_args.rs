@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::identity::Secret;
+use ancho_core::identity::Secret;
 use anyhow::{Context, bail, ensure};
 
 use crate::{

@@ -4,7 +4,7 @@ use std::{
     path::PathBuf,
 };
 
-use ancho_common::{machine::DefaultMemory, tls::Port};
+use ancho_core::{machine::DefaultMemory, tls::Port};
 use ancho_executor::{Executor, ExecutorOptions, RestoreLimits};
 
 use super::{

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{error::ErrorKind, identity::Secret};
+use ancho_core::{error::ErrorKind, identity::Secret};
 use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! The OTLP flags of schedulers and executors.
 use std::env;
 
-use ancho_common::otlp::{Export, Flags, Options};
+use ancho_core::otlp::{Export, Flags, Options};
 
 /// The flags of both kinds of node. They have no `env`: each setting has several standard variables.
 #[derive(Debug, clap::Args)]

@@ -6,12 +6,9 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{machine::DefaultMemory, rpc::node_url, tls::Port};
-use ancho_scheduler::{
-    Scheduler, SchedulerOptions,
-    node::StartOptions,
-    placement::{PlacementPolicy, growth::GrowthPolicy},
-};
+use ancho_control::placement::{PlacementPolicy, growth::GrowthPolicy};
+use ancho_core::{machine::DefaultMemory, rpc::node_url, tls::Port};
+use ancho_scheduler::{Scheduler, SchedulerOptions, node::StartOptions};
 
 use super::{
     admission::AdmissionArgs,

@@ -38,7 +38,7 @@ fn rate(text: &str) -> Result<u64, String> {
 }
 
 fn interval(text: &str) -> Result<Duration, String> {
-    ancho_common::duration::parse_with(text, &["", "ms", "s", "m", "min", "h", "d"], true)
+    ancho_core::duration::parse_with(text, &["", "ms", "s", "m", "min", "h", "d"], true)
         .filter(|interval| !interval.is_zero())
         .ok_or_else(|| {
             format!("`{text}` is not a time: write for example 12h or 7d; --no-scrub switches the scrub off")

@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::clock::now_ms;
+use ancho_core::clock::now_ms;
 use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::json;

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 use anyhow::Context;
 
 use crate::{
@@ -102,7 +102,7 @@ async fn run_all(connection: &mut Connection, text: &str, settings: &Settings, e
             ran = runner::run_with(connection, &statement.sql, settings, extras, &mut out) => ran,
             signal = tokio::signal::ctrl_c() => {
                 signal.context("listen for Ctrl-C")?;
-                Err(Error::new(ancho_common::error::ErrorKind::Cancelled, "cancelled by Ctrl-C").into())
+                Err(Error::new(ancho_core::error::ErrorKind::Cancelled, "cancelled by Ctrl-C").into())
             }
         };
         out.flush()?;

@@ -1,7 +1,7 @@
 //! `ancho tls`: creates a cluster's CA and issues certificates from it.
 use std::{io::Write, path::PathBuf};
 
-use ancho_common::tls::{
+use ancho_core::tls::{
     CA_FILE,
     authority::{self, CA_KEY_FILE, DEFAULT_DAYS, Kind},
 };

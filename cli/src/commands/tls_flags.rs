@@ -1,7 +1,7 @@
 //! The TLS flags of schedulers and executors.
 use std::{net::IpAddr, path::PathBuf};
 
-use ancho_common::tls::{self, Mode, Options, Port};
+use ancho_core::tls::{self, Mode, Options, Port};
 
 /// The flags of both kinds of node.
 #[derive(Debug, clap::Args)]

@@ -1,7 +1,7 @@
 //! Where a cluster is, whom to trust, and who the client is.
 use std::path::PathBuf;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     identity::Secret,
 };

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result, is_not_grpc},
     identity::Secret,
     notice::Notices,

@@ -1,7 +1,7 @@
 //! Reads notices from the response headers, which the Flight SQL client discards.
 use std::task::{Context, Poll};
 
-use ancho_common::notice::Notices;
+use ancho_core::notice::Notices;
 use futures::future::BoxFuture;
 use tonic::{
     body::Body,

@@ -1,5 +1,5 @@
 //! Calls that outlast an expired token and a lost scheduler.
-use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_core::error::{Error, ErrorKind, Result};
 use arrow_flight::error::FlightError;
 use tonic::Code;
 

@@ -1,5 +1,5 @@
 //! What the client has done to its session, which ends with the connection.
-use ancho_common::sql_text::{Group, Kind, Verb, significant};
+use ancho_core::sql_text::{Group, Kind, Verb, significant};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Session {

@@ -1,7 +1,7 @@
 //! Waits until a started cluster serves.
 use std::{path::Path, time::Duration};
 
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 use serde_json::Value;
 use tokio::time::Instant;
 

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::{
+use ancho_core::{
     identity::{ADMIN, Secret},
     tls::{CA_FILE, authority},
 };

@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::machine::DefaultMemory;
-use ancho_common::spec::secret;
+use ancho_core::machine::DefaultMemory;
+use ancho_core::spec::secret;
 use anyhow::{Context, bail, ensure};
 
 use super::{

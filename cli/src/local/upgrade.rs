@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::release::ClusterVersion;
+use ancho_core::release::ClusterVersion;
 use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
 

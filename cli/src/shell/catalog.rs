@@ -1,5 +1,5 @@
 //! Names and columns of the tables that a server has.
-use ancho_common::{
+use ancho_core::{
     convert::type_name,
     error::{Error, Result},
 };

@@ -1,7 +1,7 @@
 //! Completion at the prompt: keywords, tables, columns and the shell's own commands.
 use std::sync::{Arc, Mutex, PoisonError};
 
-use ancho_common::sql_text::{quoted_identifier, significant};
+use ancho_core::sql_text::{quoted_identifier, significant};
 use rustyline::{Context, Helper, completion::Completer, highlight::Highlighter, hint::Hinter, validate::Validator};
 
 use super::catalog::TableEntry;

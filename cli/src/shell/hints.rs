@@ -1,5 +1,5 @@
 //! Shows the place in a statement that an error names.
-use ancho_common::{
+use ancho_core::{
     error::{Culprit, Error},
     sql_text::position_of,
 };

@@ -1,7 +1,7 @@
 //! Rows as a table for people, as CSV, or as JSON lines.
 use std::{io::Write, sync::Arc};
 
-use ancho_common::{calendar::infinity, csv::FieldWriter, error::Error};
+use ancho_core::{calendar::infinity, csv::FieldWriter, error::Error};
 use arrow::{
     array::{Array, ArrayRef, RecordBatch},
     datatypes::{DataType, Schema, SchemaRef},
@@ -116,7 +116,7 @@ impl<'w> Renderer<'w> {
         for column in
             columns.iter_mut().filter(|column| column.data_type().is_nested() && !prints_as_json(column.data_type()))
         {
-            *column = Arc::new(ancho_scheduler::frontend::http::render::json_strings(column.as_ref())?);
+            *column = Arc::new(ancho_frontend::http::render::json_strings(column.as_ref())?);
         }
         let options = options("null");
         let formatters = formatters(&columns, &options)?;
@@ -140,7 +140,7 @@ impl<'w> Renderer<'w> {
     }
 
     fn write_json(&mut self, batch: &RecordBatch) -> anyhow::Result<()> {
-        let lines = ancho_scheduler::frontend::http::render::json_lines(batch)?;
+        let lines = ancho_frontend::http::render::json_lines(batch)?;
         Ok(self.out.write_all(&lines)?)
     }
 

@@ -1,7 +1,7 @@
 //! One statement from its text to its output.
 use std::{io::Write, time::Instant};
 
-use ancho_common::{
+use ancho_core::{
     error::Error,
     export::{escape_formula_names, escape_formulas},
 };

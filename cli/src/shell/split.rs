@@ -1,5 +1,5 @@
 //! Splits a text into statements at semicolons that stand outside of quotes and comments.
-use ancho_common::sql_text::{Kind, Scanner};
+use ancho_core::sql_text::{Kind, Scanner};
 
 const SCANNER: Scanner = Scanner { is_word: |c| c.is_alphanumeric() || c == '_', ..Scanner::DEFAULT };
 

@@ -3,16 +3,11 @@
 //! This crate has no plan nodes and knows nothing of Raft, Flight SQL or the storage engine.
 //! Each layer uses only those after it: `spec`, `store`, `table`, `values`, `runtime`. Other crates name a module without
 //! its layer.
-mod compat;
 mod runtime;
 pub mod spec;
 mod store;
 mod table;
 mod values;
-
-#[doc(hidden)]
-pub use ancho_types::{counting, json_paths};
-pub use ancho_types::{digits, key_filter, measure, sketch};
 
 pub use self::{
     runtime::{
@@ -29,7 +24,6 @@ pub use self::{
         walk,
     },
 };
-#[doc(hidden)]
 pub use self::{
     runtime::{compute_group, disk, duty, heap, notice, probe, spool, tree, usage},
     store::holds,

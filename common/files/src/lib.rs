@@ -1,27 +1,21 @@
 //! Readers of source files. A scheduler inspects each file for its columns and splits; executors read the splits.
-// Its public paths are those in `ancho-common`.
-#![doc(hidden)]
 
 mod binary;
 mod columns;
-mod compat;
 pub mod csv;
 mod format;
 mod hive;
 pub mod jsonl;
-#[doc(hidden)]
 pub mod listing;
 mod marked;
 mod merge;
 mod note;
 pub mod parquet;
-#[doc(hidden)]
 pub mod scan;
 mod sieve;
 mod survey;
 mod text;
 pub mod vortex;
-#[doc(hidden)]
 pub mod write;
 
 use std::sync::Arc;
@@ -36,10 +30,8 @@ use futures::stream::BoxStream;
 
 pub use self::{
     columns::Columns,
-    compat::inspect,
     format::{Column, Inspect, Inspection, ReadTask, Split, Values},
 };
-#[doc(hidden)]
 pub use self::{
     merge::first_changed,
     sieve::Sieve,
@@ -60,12 +52,10 @@ pub fn read(file: SourceFile, options: Arc<ReadOptions>, task: ReadTask) -> BoxS
     }
 }
 
-#[doc(hidden)]
 pub fn is_text(options: &ReadOptions) -> bool {
     matches!(options.format(), Format::Csv | Format::Jsonl)
 }
 
-#[doc(hidden)]
 pub fn lacks_header(options: &ReadOptions) -> bool {
     is_text(options) && !options.csv.has_header
 }

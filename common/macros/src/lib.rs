@@ -15,7 +15,6 @@ use syn::{
 ///
 /// Use the library's own on an `impl` for a type of another crate, or with an argument that is invariant in an elided
 /// lifetime, such as `&mut Formatter<'_>`.
-#[doc(hidden)]
 #[proc_macro_attribute]
 pub fn async_trait(options: TokenStream, item: TokenStream) -> TokenStream {
     let options = parse_macro_input!(options as proc_macro2::TokenStream);
@@ -26,7 +25,6 @@ pub fn async_trait(options: TokenStream, item: TokenStream) -> TokenStream {
 }
 
 /// The second step of [`macro@async_trait`], on the library's output.
-#[doc(hidden)]
 #[proc_macro_attribute]
 pub fn move_futures(_: TokenStream, item: TokenStream) -> TokenStream {
     let unchanged = item.clone();

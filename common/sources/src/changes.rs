@@ -1,10 +1,9 @@
 //! Change streams: the committed transactions of a source table, in order, from a stored position on.
-#[doc(hidden)]
 pub mod shared_log;
 
 use std::fmt::Debug;
 
-use ancho_common::{error::Result, release::ClusterVersion, source::remote::Remote};
+use ancho_core::{error::Result, release::ClusterVersion, source::remote::Remote};
 use ancho_macros::async_trait;
 use arrow::{
     array::{ArrayRef, RecordBatch},
@@ -15,7 +14,6 @@ use self::shared_log::SharedLog;
 use crate::table::SourceTableRef;
 
 /// Gives the sources of the other subscriptions to a log, as they are at the time of the call.
-#[doc(hidden)]
 pub type Others<'a> = dyn Fn() -> Vec<Remote> + Send + Sync + 'a;
 
 /// A place in a change stream. It commits with the rows.
@@ -63,7 +61,6 @@ pub struct Changes {
 ///
 /// Only a subscription that was made after [`ChangeSource::limit_positions`] has any. Its table has a key, its updates
 /// have all values, and the cascades of a column all do the same. So their order among themselves does not matter.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cascade {
     pub row: usize,
@@ -134,7 +131,6 @@ pub struct Followed {
 }
 
 /// How a table goes on after a change of its columns.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Evolution {
     pub position: Position,
@@ -159,14 +155,12 @@ pub trait ChangeSource: Debug + Send + Sync {
 
     /// As [`describe`](Self::describe), for a stored table. A source without a schema gives the columns that it has, and
     /// those that its stream has met since, instead of inferring them again.
-    #[doc(hidden)]
     async fn describe_at(&self, _position: &Position, _stored: &SchemaRef) -> Result<SourceTableRef> {
         self.describe().await
     }
 
     /// After a value did not fit a type that a sample gave: has [`describe`](Self::describe) infer the types from all
     /// rows. Returns whether the source takes samples.
-    #[doc(hidden)]
     fn infer_from_all_rows(&self) -> bool {
         false
     }
@@ -200,23 +194,19 @@ pub trait ChangeSource: Debug + Send + Sync {
 
     /// For a subscription without an open stream: keeps it from making the source's own writes fail, as a stream does.
     /// Returns once it no longer can.
-    #[doc(hidden)]
     async fn guard(&self, _subscriber: &str) -> Result<()> {
         Ok(())
     }
 
     /// Gives the positions of later subscriptions and streams the format of this version.
-    #[doc(hidden)]
     fn limit_positions(&self, _version: ClusterVersion) {}
 
     /// Why a stream that is opened now might miss changes, and the remedy.
-    #[doc(hidden)]
     async fn missed_changes(&self) -> Result<Option<String>> {
         Ok(None)
     }
 
     /// What the user should know about the rows at `position`. It does not contact the source.
-    #[doc(hidden)]
     fn warning(&self, _position: &Position) -> Option<String> {
         None
     }
@@ -226,19 +216,16 @@ pub trait ChangeSource: Debug + Send + Sync {
 
     /// Equal for subscriptions that one [`SharedLog`] can serve. Those of one cluster differ only after the last
     /// underscore of their subscribers.
-    #[doc(hidden)]
     fn log(&self, _subscriber: &str) -> Option<String> {
         None
     }
 
     /// As [`subscribe`](Self::subscribe), to the shared log.
-    #[doc(hidden)]
     async fn join(&self, subscriber: &str, primary_key: &[String]) -> Result<InitialCopy> {
         self.subscribe(subscriber, primary_key).await
     }
 
     /// As [`follow`](Self::follow), through the shared log. The position has to be durable.
-    #[doc(hidden)]
     async fn follow_shared(
         &self,
         _log: &SharedLog,
@@ -250,44 +237,37 @@ pub trait ChangeSource: Debug + Send + Sync {
     }
 
     /// As [`unsubscribe`](Self::unsubscribe). It also frees the parts of the shared log that the others do not need.
-    #[doc(hidden)]
     async fn leave(&self, subscriber: &str, _others: &Others<'_>) -> Result<()> {
         self.unsubscribe(subscriber).await
     }
 
     /// As [`guard`](Self::guard), for all subscriptions to the log.
-    #[doc(hidden)]
     async fn guard_log(&self, subscriber: &str) -> Result<()> {
         self.guard(subscriber).await
     }
 
     /// How much of its log the source keeps for this subscription and those that share it.
-    #[doc(hidden)]
     async fn held_bytes(&self, _subscriber: &str) -> Result<Option<u64>> {
         Ok(None)
     }
 
     /// After a change of the schema: the position from which to follow the present `columns`, if the rows at `position`
     /// are right once they are cast to those, with a constant in new ones. `None` calls for a new copy.
-    #[doc(hidden)]
     async fn evolve(&self, _subscriber: &str, _position: &Position, _columns: &Followed) -> Result<Option<Evolution>> {
         Ok(None)
     }
 
     /// The rows at `position` have no transaction beyond this order. Those of a copy can be ahead of its position.
-    #[doc(hidden)]
     fn settles_at(&self, position: &Position) -> Option<u64> {
         position.order
     }
 
     /// The same for a finished copy whose position cannot tell how far its rows are ahead; `None` if it can.
-    #[doc(hidden)]
     async fn copy_settles_at(&self, _position: &Position) -> Result<Option<u64>> {
         Ok(None)
     }
 
     /// Whether it takes an empty key. An upsert then adds a row, and a delete has all columns and removes one equal row.
-    #[doc(hidden)]
     fn follows_without_key(&self) -> bool {
         false
     }

@@ -1,7 +1,7 @@
 //! Reads a decimal as a database prints it, such as `-012.50`.
 use std::iter::repeat;
 
-use ancho_common::postgres::binary::{BadValue, Decoded};
+use ancho_core::postgres::binary::{BadValue, Decoded};
 use arrow::datatypes::ArrowNativeTypeOp;
 
 const DIGITS: BadValue = BadValue::Unrepresentable("a number with too many digits");

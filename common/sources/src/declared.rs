@@ -3,7 +3,7 @@
 //! Such a split starts with the connector's types, and its rows are converted as those of files are.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     convert::convert,
     error::{Error, Result},
     source::remote::{Remote, mapping::declared_type},

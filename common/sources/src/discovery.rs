@@ -1,5 +1,5 @@
 //! What a connector tells about a whole database: its tables, and what keeps them from being followed.
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use ancho_macros::async_trait;
 
 /// A database, or a catalog of lake tables.

@@ -5,7 +5,6 @@
 #[cfg(any(feature = "cdc", feature = "iceberg"))]
 mod avro;
 pub mod changes;
-#[doc(hidden)]
 pub mod comparison;
 #[cfg(feature = "databricks")]
 mod databricks;
@@ -13,11 +12,9 @@ mod databricks;
 mod debezium;
 #[cfg(any(feature = "postgres", feature = "mysql"))]
 mod decimal;
-#[doc(hidden)]
 pub mod declared;
 #[cfg(feature = "delta")]
 mod delta;
-#[doc(hidden)]
 pub mod discovery;
 #[cfg(any(feature = "mongodb", feature = "dynamodb", feature = "cdc"))]
 mod documents;
@@ -40,7 +37,6 @@ mod mongo;
 mod mysql;
 #[cfg(feature = "postgres")]
 mod postgres;
-#[doc(hidden)]
 pub mod push;
 #[cfg(feature = "cdc")]
 mod schema_registry;
@@ -48,7 +44,6 @@ mod schema_registry;
 mod sql;
 pub mod table;
 pub mod tls;
-#[doc(hidden)]
 pub mod topic;
 #[cfg(any(feature = "postgres", feature = "cdc"))]
 mod unsupported;
@@ -56,11 +51,11 @@ pub mod writes;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
-    plan::source_scan::{SourceReader, source_error},
     source::remote::{Remote, kind::RemoteKind},
 };
+use ancho_exec::plan::source_scan::{SourceReader, source_error};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use bytes::Bytes;
 use futures::{
@@ -69,8 +64,6 @@ use futures::{
     stream::{self, BoxStream},
 };
 
-#[doc(hidden)]
-pub use self::changes::shared_log;
 use self::{changes::ChangeSource, table::SourceTableRef};
 
 /// The rows of one split.
@@ -198,7 +191,6 @@ pub fn changes(remote: &Remote) -> Result<Arc<dyn ChangeSource>> {
 ///
 /// # Errors
 /// `Unsupported` for a source that lists no tables.
-#[doc(hidden)]
 pub fn catalog(remote: &Remote) -> Result<Arc<dyn discovery::SourceCatalog>> {
     (connector(remote)?.catalog)(remote)
 }
@@ -207,7 +199,6 @@ pub fn catalog(remote: &Remote) -> Result<Arc<dyn discovery::SourceCatalog>> {
 ///
 /// # Errors
 /// `Unsupported` if this build lacks it; `Invalid` for a wrong parameter.
-#[doc(hidden)]
 pub fn decoder(remote: &Remote, columns: changes::Followed) -> Result<Box<dyn push::Decoder>> {
     match (remote.kind(), columns) {
         #[cfg(feature = "cdc")]

@@ -1,5 +1,5 @@
 //! Changes that a client sends, instead of a source that Ancho reads.
-use ancho_common::{error::Result, source::remote::cdc::Push};
+use ancho_core::{error::Result, source::remote::cdc::Push};
 use ancho_macros::async_trait;
 
 use crate::changes::{Changes, Position};

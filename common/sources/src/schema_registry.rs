@@ -1,6 +1,6 @@
 //! Confluent's schema registry and its wire format: a zero byte, the ID of the schema, and the data.
 #![cfg_attr(not(feature = "kafka"), allow(dead_code))]
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use serde::Deserialize;
 
 use crate::http::Api;

@@ -1,7 +1,8 @@
 //! A table outside of the cluster: a scheduler cuts its scan into splits, and executors read them.
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
-use ancho_common::{error::Result, plan::source_scan::provider::Aggregation};
+use ancho_core::error::Result;
+use ancho_exec::plan::source_scan::provider::Aggregation;
 use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
@@ -18,7 +19,6 @@ pub struct UnsupportedColumn {
 }
 
 /// A column with numbers that need a wider type than the default.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct OutgrownColumn {
     pub name: String,
@@ -51,25 +51,21 @@ pub trait SourceTable: Debug + Send + Sync {
     }
 
     /// The columns that arrive as strings, and that the source does not compare byte by byte.
-    #[doc(hidden)]
     fn differences(&self) -> Vec<(String, Difference)> {
         Vec::new()
     }
 
     /// What `apply` tells the user about the source.
-    #[doc(hidden)]
     fn warnings(&self) -> Vec<String> {
         Vec::new()
     }
 
     /// The columns with numbers that need a wider type than the default. It reads the table, for at most `limit`.
-    #[doc(hidden)]
     async fn outgrown_columns(&self, _limit: Duration) -> Result<Vec<OutgrownColumn>> {
         Ok(Vec::new())
     }
 
     /// A split that returns the result, if the source computes exactly what Ancho would.
-    #[doc(hidden)]
     fn aggregate(&self, _aggregation: &Aggregation) -> Option<Bytes> {
         None
     }

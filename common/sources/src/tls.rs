@@ -1,7 +1,7 @@
 //! TLS client settings that all connectors share.
 use std::{path::Path, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     tls::{crypto_provider, trusted_roots},
 };
@@ -103,7 +103,7 @@ impl ServerCertVerifier for AnyHost {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! What becomes of a value that its column cannot hold: `unsupported_value_action`.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     convert::type_name,
     error::{Error, Result},
     source::remote::{

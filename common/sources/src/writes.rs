@@ -1,5 +1,5 @@
 //! Writes to a source table: batches of pending rows (write-back), and whole statements (write-through).
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use ancho_macros::async_trait;
 use arrow::array::RecordBatch;
 

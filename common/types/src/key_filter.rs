@@ -93,7 +93,6 @@ impl KeySet {
     }
 
     /// The same test, for many values at a time.
-    #[doc(hidden)]
     #[must_use]
     pub fn filter(&self) -> Filter<'_> {
         if self.is_bitmap { Filter::Bitmap(self.min, &self.words) } else { Filter::Bloom(&self.words) }

@@ -8,7 +8,6 @@ const EXTENSION_NAME: &str = "ARROW:extension:name";
 const EXTENSIONS: [&str; 2] = ["arrow.parquet.variant", "arrow.uuid"];
 
 /// SQL's `INTERVAL`. A whole column can have it, although [`unstorable`] reports it: loads convert all intervals.
-#[doc(hidden)]
 pub const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 
 /// Why a field cannot be stored.

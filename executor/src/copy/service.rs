@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     compute_group::END_EXPORT_CALL,
     error::{Error, Result},
     ids::{PartitionId, WriteId},

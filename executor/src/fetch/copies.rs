@@ -7,12 +7,12 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     compute::{Compute, refresh},
     error::{Error, Result},
     ids::{PartitionId, WriteId},
-    plan::channels::Channels,
 };
+use ancho_exec::plan::channels::Channels;
 use backon::{BackoffBuilder, ExponentialBuilder};
 use cayenne::{
     DiskCache, InstallLimit, InstallOptions, InstallProgress, Partition, PartitionOptions, StoreFolder,

@@ -1,7 +1,7 @@
 //! What queries have read of a partition lately, and how its next owner gets that before it takes over.
 use std::sync::Arc;
 
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use cayenne::{InstallProgress, Partition};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

@@ -9,13 +9,13 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
     node_calls::{self, decode, encode},
-    plan::channels::Channels,
     snapshot::HOT_FILES_CALL,
 };
+use ancho_exec::plan::channels::Channels;
 use ancho_macros::async_trait;
 use ancho_proto::v1::{CompareRequest, ExportRequest, FollowedFiles, ReadRequest, transfer_client::TransferClient};
 use bytes::Bytes;

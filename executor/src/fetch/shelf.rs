@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::ids::PartitionId;
+use ancho_core::ids::PartitionId;
 
 /// The file that is written last.
 const METASTORE: &str = "partition.db";

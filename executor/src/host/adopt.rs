@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::PartitionId,
 };

@@ -1,14 +1,14 @@
 //! Scans that return the states of a maintained aggregate, and the memory for these states.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     compute::Compute,
     error::{Error, Result},
     node_calls::NodeCalls,
-    plan::{
-        aggregate_call::{AggregateCall, CALL, encode_reply},
-        host::{LocalAggregate, LocalScan},
-    },
+};
+use ancho_exec::plan::{
+    aggregate_call::{AggregateCall, CALL, encode_reply},
+    host::{LocalAggregate, LocalScan},
 };
 use bytes::Bytes;
 use cayenne::{AggregateCache, AggregateRequest, PartitionOptions, PinnedVersion};

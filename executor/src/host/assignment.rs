@@ -1,7 +1,7 @@
 //! What the schedulers want this executor to hold, checked on receipt.
 use std::collections::{BTreeMap, HashMap};
 
-use ancho_common::{
+use ancho_core::{
     alter::ColumnChange,
     error::{Error, Result},
     ids::{PartitionId, TableId, WriteId},
@@ -104,7 +104,6 @@ impl Assignment {
     }
 
     /// Whether it is a copy whose source is stopping. It must not wait until it is warm. This can begin while it is copied.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_urgent(&self) -> bool {
         self.duty == Duty::Copy && self.source.as_ref().is_some_and(|source| source.version > 0)

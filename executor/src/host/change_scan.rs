@@ -1,15 +1,15 @@
 //! Counts and reads the change between two versions of partitions, for incremental views.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     compute::Compute,
     error::{Error, Result},
     node_calls::{NodeCalls, decode, encode},
-    plan::{
-        budget::SharedPool,
-        change_scan::{COUNT_CALL, VersionPair, WeightedRows},
-        host::{LocalScan, ScanPartition},
-    },
+};
+use ancho_exec::plan::{
+    budget::SharedPool,
+    change_scan::{COUNT_CALL, VersionPair, WeightedRows},
+    host::{LocalScan, ScanPartition},
 };
 use bytes::Bytes;
 use cayenne::{ScanRequest, changed_rows, count_changed_rows};
@@ -20,7 +20,7 @@ use super::{PartitionHost, scan::check_columns};
 use crate::storage::from_storage;
 
 impl PartitionHost {
-    /// Answers the call of [`ancho_common::plan::change_scan`].
+    /// Answers the call of [`ancho_exec::plan::change_scan`].
     pub(crate) fn serve_change_counts(self: &Arc<Self>, calls: &NodeCalls, compute: Compute) {
         let host = Arc::clone(self);
         calls.serve(COUNT_CALL, move |body| Box::pin(compute.run(Arc::clone(&host).count_changes(body))));

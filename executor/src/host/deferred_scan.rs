@@ -4,10 +4,8 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
-    error::{Error, Result},
-    plan::pacing::pace,
-};
+use ancho_core::error::{Error, Result};
+use ancho_exec::plan::pacing::pace;
 use arrow::datatypes::SchemaRef;
 use datafusion::{
     common::tree_node::TreeNodeRecursion,

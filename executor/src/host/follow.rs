@@ -2,7 +2,7 @@
 //! rewritten, since writes name the rows that they delete by file and position.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
 };
@@ -195,7 +195,7 @@ fn followed_files(slot: &Slot) -> Option<(String, FollowedFiles)> {
 
 async fn end_of_epoch(slot: &Slot, epoch: u64) -> Error {
     while slot.epoch() == Some(epoch) {
-        ancho_common::probe::tick().await;
+        ancho_core::probe::tick().await;
     }
     Error::stale_route(format!("{} has other owners now", slot.place()))
 }

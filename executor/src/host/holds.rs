@@ -1,7 +1,7 @@
 //! What schedulers hold here: the versions that their long statements read, and prepared writes.
 use std::{future::ready, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     holds::{DISCARD_CALL, PIN_CALL, PIN_LEASE, PREPARED_CALL, PreparedWrite},
     ids::{PartitionId, WriteId},
@@ -13,7 +13,7 @@ use tracing::{debug, info};
 use super::PartitionHost;
 
 impl PartitionHost {
-    /// Answers the calls of [`ancho_common::holds`].
+    /// Answers the calls of [`ancho_core::holds`].
     pub(crate) fn serve_holds(self: &Arc<Self>, calls: &NodeCalls) {
         let host = Arc::clone(self);
         calls.serve(PIN_CALL, move |body| Box::pin(ready(host.lease_versions(&body))));

@@ -1,15 +1,15 @@
 //! Brings the writes and checkpoints of the partitions held here into their journals.
 use std::{collections::HashMap, future::ready, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
     node_calls::{NodeCalls, decode, encode},
-    plan::host::ScanPartition,
     snapshot::journal_calls::{
         DUE_CALL, DuePartitions, JournalPart, JournalUpload, JournaledTables, Purpose, UPLOAD_CALL, UploadedPart,
     },
 };
+use ancho_exec::plan::host::ScanPartition;
 use ancho_proto::v1 as proto;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
@@ -24,7 +24,7 @@ use crate::{
 const PARTS_AT_ONCE: usize = 16;
 
 impl PartitionHost {
-    /// Answers the calls of [`ancho_common::snapshot::journal_calls`].
+    /// Answers the calls of [`ancho_core::snapshot::journal_calls`].
     pub(crate) fn serve_journals(self: &Arc<Self>, calls: &NodeCalls) {
         let host = Arc::clone(self);
         calls.serve(DUE_CALL, move |body| Box::pin(ready(host.due_checkpoints(&body))));

@@ -1,7 +1,7 @@
 //! Carries assignments from the session's thread to the host. Those that arrive while the host is busy add up.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     recovery::{Lineage, Verdict},
 };

@@ -42,7 +42,6 @@ mod cold;
 mod columns;
 mod damage;
 mod deferred_scan;
-#[doc(hidden)]
 pub mod disk_cache;
 mod follow;
 mod group;
@@ -82,10 +81,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
-    ids::{ExecutorId, PartitionId},
-    plan::host::VERSION_RETENTION,
-};
+use ancho_core::ids::{ExecutorId, PartitionId};
+use ancho_exec::plan::host::VERSION_RETENTION;
 use cayenne::{CompactionRunner, CompactionRunnerOptions, PartitionOptions, Retention};
 use datafusion::execution::memory_pool::MemoryPool;
 use parking_lot::{Mutex, RwLock};
@@ -232,7 +229,7 @@ pub struct PartitionHost {
     /// Grows with every change that a waiting request may be waiting for.
     changes: watch::Sender<u64>,
     aggregates: cayenne::AggregateCache,
-    small_tables: ancho_common::plan::stable_scan::cache::SmallTableCache,
+    small_tables: ancho_exec::plan::stable_scan::cache::SmallTableCache,
     /// What this executor offers to each task.
     streams: usize,
 }
@@ -313,7 +310,7 @@ impl PartitionHost {
     }
 
     /// What is known of a partition's journal.
-    fn journal_of(&self, id: PartitionId) -> ancho_common::error::Result<Arc<crate::snapshots::Journal>> {
+    fn journal_of(&self, id: PartitionId) -> ancho_core::error::Result<Arc<crate::snapshots::Journal>> {
         Ok(self.slot(id).ok_or_else(|| self.unknown(id))?.journal())
     }
 

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{compute::task::rank_with_queries, ids::PartitionId};
+use ancho_core::{compute::task::rank_with_queries, ids::PartitionId};
 use cayenne::{CompactionRunner, Partition};
 use futures::{StreamExt, stream};
 use parking_lot::{Mutex, RwLock};
@@ -158,7 +158,7 @@ pub(super) fn open_one(id: PartitionId, path: &Path, options: cayenne::Partition
         Err(cayenne::Error::NotAPartition { .. }) => Store::Missing,
         Err(e) if e.is_unsupported_format() => {
             warn!(path = %path.display(), error = %e, "a partition of another release is kept and not served");
-            Store::Unsupported(ancho_common::error::Error::unsupported(format!("partition id {id}: {e}")))
+            Store::Unsupported(ancho_core::error::Error::unsupported(format!("partition id {id}: {e}")))
         }
         Err(e) if e.is_retryable() => {
             warn!(path = %path.display(), error = %e, "a partition cannot be opened for now");

@@ -2,7 +2,7 @@
 //! before it are, because skipping one would silently leave out its rows.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
 };

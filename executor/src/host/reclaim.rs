@@ -8,7 +8,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use ancho_common::{
+use ancho_core::{
     disk::{Disk, occupy},
     error::Result,
     ids::PartitionId,

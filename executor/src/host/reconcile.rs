@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::PartitionId,
 };

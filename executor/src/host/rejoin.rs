@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::WriteId,
     recovery::{Inventory, Replica, Verdict},

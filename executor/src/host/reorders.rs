@@ -1,20 +1,20 @@
 //! Tells primary partitions how they are scanned, and reports the orders that they took on.
 use std::{collections::HashMap, future::ready, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     compute::Compute,
     error::Result,
     ids::{PartitionId, TableId},
     node_calls::{NodeCalls, decode, encode},
-    plan::layout_calls::{REORDERS_CALL, Reorder, SCANS_CALL, ScanCount},
 };
+use ancho_exec::plan::layout_calls::{REORDERS_CALL, Reorder, SCANS_CALL, ScanCount};
 use bytes::Bytes;
 use cayenne::Partition;
 
 use super::PartitionHost;
 
 impl PartitionHost {
-    /// Answers the calls of [`ancho_common::plan::layout_calls`].
+    /// Answers the calls of [`ancho_exec::plan::layout_calls`].
     pub(crate) fn serve_reorders(self: &Arc<Self>, calls: &NodeCalls, compute: Compute) {
         let host = Arc::clone(self);
         calls.serve(REORDERS_CALL, move |_| Box::pin(ready(encode(&host.reorders()))));

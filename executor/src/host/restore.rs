@@ -2,7 +2,7 @@
 //! all, otherwise lost.
 use std::sync::Arc;
 
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 
 use super::{
     Assignment, PartitionHost,
@@ -23,7 +23,7 @@ impl PartitionHost {
     }
 
     /// Where a partition lies.
-    pub(crate) fn partition_dir(&self, partition: ancho_common::ids::PartitionId) -> std::path::PathBuf {
+    pub(crate) fn partition_dir(&self, partition: ancho_core::ids::PartitionId) -> std::path::PathBuf {
         self.dir.join(partition.to_string())
     }
 

@@ -1,16 +1,16 @@
 //! Tells a relayout which rows differ between two versions of a partition.
 use std::{collections::HashMap, future::ready, pin::Pin, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     compute::Compute,
     error::{Error, Result},
     holds::PIN_LEASE,
     ids::PartitionId,
     node_calls::{NodeCalls, decode},
-    plan::{
-        host::ScanPartition,
-        row_changes::{CHANGES_CALL, ChangedRows, ChangesRequest, END, FREEZE_CALL, PAGE_BYTES},
-    },
+};
+use ancho_exec::plan::{
+    host::ScanPartition,
+    row_changes::{CHANGES_CALL, ChangedRows, ChangesRequest, END, FREEZE_CALL, PAGE_BYTES},
 };
 use bytes::Bytes;
 use cayenne::{PinnedVersion, ScanRequest, rows_only_in};
@@ -29,7 +29,7 @@ type Frames = BoxStream<'static, Result<Vec<u8>>>;
 type Cursors = Arc<Mutex<HashMap<(Uuid, u64), Peekable<Frames>>>>;
 
 impl PartitionHost {
-    /// Answers the calls of [`ancho_common::plan::row_changes`].
+    /// Answers the calls of [`ancho_exec::plan::row_changes`].
     pub(crate) fn serve_row_changes(self: &Arc<Self>, calls: &NodeCalls, compute: Compute) {
         let host = Arc::clone(self);
         calls.serve(FREEZE_CALL, move |body| Box::pin(ready(host.freeze(&body))));

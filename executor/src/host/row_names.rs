@@ -5,12 +5,13 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::PartitionId,
-    json_paths::is_path,
-    plan::{host::LocalScan, row_ids},
+    row_ids,
 };
+use ancho_exec::plan::host::LocalScan;
+use ancho_types::json_paths::is_path;
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch, StringViewArray, UInt64Array},
     datatypes::{FieldRef, Schema, SchemaRef},

@@ -1,18 +1,18 @@
 //! Scans of partitions held here, as plans over pinned versions.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     alter::uncommitted,
     error::{Error, Result},
     ids::PartitionId,
     partition::hash,
-    plan::{
-        budget::SharedPool,
-        change_scan::WeightedRows,
-        host::{LocalAggregate, LocalScan, ScanBuckets, ScanHost, StoredScan, TopRows},
-        join_filters::{IndexLookup, ScanFilter},
-        stable_scan::cache::SmallTableCache,
-    },
+};
+use ancho_exec::plan::{
+    budget::SharedPool,
+    change_scan::WeightedRows,
+    host::{LocalAggregate, LocalScan, ScanBuckets, ScanHost, StoredScan, TopRows},
+    join_filters::{IndexLookup, ScanFilter},
+    stable_scan::cache::SmallTableCache,
 };
 use ancho_macros::async_trait;
 use arrow::{

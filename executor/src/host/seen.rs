@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     ids::{PartitionId, TableId},
     recovery::{Lineage, Seen, Verdict},
 };
@@ -172,7 +172,7 @@ pub(super) fn replace(dir: &Path, name: &str, content: &impl Serialize) -> io::R
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::recovery::History;
+    use ancho_core::recovery::History;
     use ancho_proto::v1 as proto;
 
     use super::*;

@@ -2,11 +2,11 @@
 //! that version.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, WriteId},
-    plan::host::ScanPartition,
 };
+use ancho_exec::plan::host::ScanPartition;
 use cayenne::{Partition, PinnedVersion, StagedFiles, StagedManifest};
 
 use super::{Assignment, Duty, PartitionHost, columns::same_columns, slot::Slot, tenure::Fit};

@@ -1,7 +1,7 @@
 //! How many partitions share what is given to a table, or to all. Pure.
 use std::collections::HashMap;
 
-use ancho_common::ids::{PartitionId, TableId};
+use ancho_core::ids::{PartitionId, TableId};
 
 use super::{Assignment, Duty};
 

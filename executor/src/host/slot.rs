@@ -6,7 +6,7 @@ use std::{
     time::Instant,
 };
 
-use ancho_common::{
+use ancho_core::{
     alter::ColumnChange,
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, WriteId},
@@ -121,7 +121,7 @@ impl Slot {
         self.state.lock().assignment.clone()
     }
 
-    pub(super) fn table(&self) -> Option<ancho_common::ids::TableId> {
+    pub(super) fn table(&self) -> Option<ancho_core::ids::TableId> {
         self.state.lock().assignment.as_ref().map(|assignment| assignment.table_id)
     }
 

@@ -4,7 +4,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use cayenne::{Partition, remove_partition};
 use tracing::{info, warn};
 use uuid::Uuid;

@@ -2,7 +2,7 @@
 //! cannot be read here was written by another release.
 use std::{collections::BTreeMap, num::NonZeroUsize, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     alter::VIEW_HASH,
     table_options::{
         self, Alter, CONFLICT_DETECTION, DELETION_MODE, Group, OptionSpec, TARGET_FILE_SIZE, TableOptions,

@@ -4,7 +4,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     ids::TableId,
     release::ClusterVersion,
     table_options::{AutoVacuum, COPIES_FILES, TableOptions},
@@ -137,7 +137,7 @@ fn vacuum(options: &TableOptions) -> Vacuum {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::{ids::PartitionId, schema::to_ipc};
+    use ancho_core::{ids::PartitionId, schema::to_ipc};
     use arrow::datatypes::{DataType, Field, Schema};
 
     use super::*;

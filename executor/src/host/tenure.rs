@@ -3,7 +3,7 @@
 //! simulation of the control plane runs this very code.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_common::ids::WriteId;
+use ancho_core::ids::WriteId;
 
 /// How a request's epoch fits the assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

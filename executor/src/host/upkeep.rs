@@ -1,7 +1,7 @@
 //! Partitions follow the parameters of their table, and compaction looks after them.
 use std::time::Instant;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::PartitionId,
     release::ClusterVersion,

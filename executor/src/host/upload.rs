@@ -1,12 +1,12 @@
 //! Uploads snapshots of the partitions held here to the object store.
 use std::collections::BTreeSet;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, WriteId},
-    plan::host::ScanPartition,
     snapshot::StoredObject,
 };
+use ancho_exec::plan::host::ScanPartition;
 use ancho_proto::v1 as proto;
 use bytes::Bytes;
 

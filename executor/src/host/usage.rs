@@ -1,7 +1,7 @@
 //! Bytes on disk, by what they are for.
 use std::{fs, path::Path};
 
-use ancho_common::machine::directory_bytes;
+use ancho_core::machine::directory_bytes;
 
 use super::PartitionHost;
 

@@ -4,7 +4,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::PartitionId,
 };

@@ -1,5 +1,5 @@
 //! Statistics of staged rows in the form the schedulers keep.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     partition::key::canonical_scalar,
 };

@@ -1,7 +1,7 @@
 //! Rows out of an Arrow IPC stream.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ipc::{expanded_size, string_views},
 };
@@ -134,7 +134,7 @@ mod tests {
             assert!(ipc.is_unique(), "the rows keep their message alive");
             assert_eq!(decoded, vec![batch.clone(), batch]);
             let error = batches(ipc.slice(..ipc.len() - 20)).await.unwrap_err();
-            assert_eq!(error.kind, ancho_common::error::ErrorKind::Invalid);
+            assert_eq!(error.kind, ancho_core::error::ErrorKind::Invalid);
         }
     }
 }

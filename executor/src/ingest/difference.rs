@@ -1,10 +1,12 @@
 //! A write without senders: each part is what its partition lacks of a snapshot.
 use std::sync::OnceLock;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     node_calls::{NodeCalls, decode, encode},
-    plan::difference_call::{DIFFERENCE_CALL, DifferenceReply, DifferenceRequest, StagedDifference, WantedPart},
+};
+use ancho_exec::plan::difference_call::{
+    DIFFERENCE_CALL, DifferenceReply, DifferenceRequest, StagedDifference, WantedPart,
 };
 use cayenne::Difference;
 use tokio_util::sync::CancellationToken;

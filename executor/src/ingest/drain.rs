@@ -2,7 +2,7 @@
 //! load would delay every stop.
 use std::{collections::HashSet, time::Duration};
 
-use ancho_common::ids::WriteId;
+use ancho_core::ids::WriteId;
 use ancho_proto::v1::SealPartition;
 use parking_lot::Mutex;
 

@@ -1,10 +1,8 @@
 //! The task that writes one partition's part of one write, and the bounded channel that leads to it.
 use std::sync::Arc;
 
-use ancho_common::{
-    error::{Error, Result},
-    plan::changes::UpdateForm,
-};
+use ancho_core::error::{Error, Result};
+use ancho_exec::plan::changes::UpdateForm;
 use arrow::array::RecordBatch;
 use cayenne::{Partition, TransactionPart};
 use tokio::{

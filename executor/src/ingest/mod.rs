@@ -32,12 +32,12 @@ mod stage;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
-    plan::changes::KeyRule,
     rpc::EXPECTED_CLUSTERING,
 };
+use ancho_exec::plan::changes::KeyRule;
 use ancho_proto::v1::{
     self as proto,
     executor_server::{Executor as ExecutorService, ExecutorServer},

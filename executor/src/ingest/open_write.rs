@@ -5,11 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, TableId, WriteId},
-    plan::changes::KeyRule,
 };
+use ancho_exec::plan::changes::KeyRule;
 use ancho_proto::v1 as proto;
 use cayenne::{WriteMode, WriteOptions};
 use parking_lot::Mutex;

@@ -3,7 +3,7 @@ mod updates;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     alter::uncommitted,
     error::{Condition, Error, Result},
 };

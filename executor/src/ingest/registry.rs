@@ -5,11 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
-    plan::changes::KeyRule,
 };
+use ancho_exec::plan::changes::KeyRule;
 use parking_lot::Mutex;
 
 use super::open_write::{OpenWrite, WriteScope};
@@ -108,7 +108,7 @@ impl Registry {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::ids::TableId;
+    use ancho_core::ids::TableId;
 
     use super::*;
 

@@ -1,11 +1,11 @@
 //! `Seal` and `Prepare`: the end of a write's rows. What is held must be exactly what was sent.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, TableId, WriteId},
-    plan::changes::KeyRule,
 };
+use ancho_exec::plan::changes::KeyRule;
 use ancho_proto::v1 as proto;
 use cayenne::{TransactionPart, WriteSummary};
 use futures::future::join;

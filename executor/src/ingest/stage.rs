@@ -4,13 +4,13 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, TableId},
-    plan::{
-        changes::{KeyRule, UpdateForm},
-        channels::LocalStage,
-    },
+};
+use ancho_exec::plan::{
+    changes::{KeyRule, UpdateForm},
+    channels::LocalStage,
 };
 use ancho_proto::v1::{self as proto, stage_request::Body};
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream::BoxStream};
@@ -134,7 +134,7 @@ impl Ingest {
         if batch.ipc.is_empty() {
             return if route.feed.pause().await { Ok(()) } else { Err(fault_of(write)) };
         }
-        let message_bytes = ancho_common::ipc::expanded_size(&batch.ipc);
+        let message_bytes = ancho_core::ipc::expanded_size(&batch.ipc);
         let batches = decode::batches(batch.ipc).await?;
         // Buffers of the batches are copies of parts of the message.
         let bytes = message_bytes / batches.len().max(1);

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 use bytes::Bytes;
 use datafusion::{
     error::{DataFusionError, Result},

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{error::Error as CommonError, rpc};
+use ancho_core::{error::Error as CommonError, rpc};
 use ancho_proto::v1::{
     self as proto, scheduler_client::SchedulerClient, session_down::Body as Down, session_up::Body as Up,
 };

@@ -21,7 +21,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::release::{ClusterVersion, Release};
+use ancho_core::release::{ClusterVersion, Release};
 use ancho_proto::v1 as proto;
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -100,7 +100,7 @@ pub(crate) struct Session {
     hello: proto::Hello,
     urls: SchedulerUrls,
     /// What the leader said last of the history of its state.
-    lineage: Arc<ancho_common::recovery::Lineage>,
+    lineage: Arc<ancho_core::recovery::Lineage>,
     links: SessionLinks,
     stop: watch::Receiver<bool>,
 }
@@ -126,8 +126,8 @@ impl Session {
         let dir = data_dir.path().to_owned();
         let mut versions = Release::current().cluster_versions;
         // An older leader would take a member for an owner.
-        if ancho_common::compute_group::untag(&hello.version).1.is_some() {
-            versions.min = versions.min.max(ancho_common::release::ClusterVersion::V4);
+        if ancho_core::compute_group::untag(&hello.version).1.is_some() {
+            versions.min = versions.min.max(ancho_core::release::ClusterVersion::V4);
         }
         hello.version = versions.tag(&hello.version);
         links.cluster.set_schedulers(scheduler_urls.clone());

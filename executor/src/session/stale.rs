@@ -1,7 +1,7 @@
 //! Assignments from a cluster state that does not continue the one this executor has seen are refused.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{error::Result, recovery::Verdict};
+use ancho_core::{error::Result, recovery::Verdict};
 use ancho_proto::v1::{self as proto, session_up::Body as Up};
 use tokio::{sync::mpsc, time::timeout};
 use tonic::Streaming;

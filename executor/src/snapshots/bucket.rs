@@ -1,7 +1,7 @@
 //! An object store as the target of Cayenne's uploads, and as its store of cold files.
 use std::{io, ops::Range, path::Path};
 
-use ancho_common::{
+use ancho_core::{
     cold_tier::ColdLocation,
     error::Result,
     snapshot::{SnapshotStore, StoredObject},

@@ -1,13 +1,11 @@
 //! Stages what a partition lacks of a snapshot or a former version: new files as they are, and new deletes.
 use std::{io, ops::Range, sync::Arc};
 
-use ancho_common::{
-    error::{Error, Result},
-    plan::{
-        difference_call::{DifferenceRequest, StoredPart, WantedPart},
-        host::StoredScan,
-        snapshot_scan::SnapshotPart,
-    },
+use ancho_core::error::{Error, Result};
+use ancho_exec::plan::{
+    difference_call::{DifferenceRequest, StoredPart, WantedPart},
+    host::StoredScan,
+    snapshot_scan::SnapshotPart,
 };
 use ancho_macros::async_trait;
 use ancho_proto::v1::JournalEntry;

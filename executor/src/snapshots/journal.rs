@@ -18,7 +18,7 @@ use std::{
     time::Instant,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::WriteId,
     snapshot::{

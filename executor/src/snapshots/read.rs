@@ -8,10 +8,8 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use ancho_common::{
-    error::{Error, Result},
-    plan::host::StoredScan,
-};
+use ancho_core::error::{Error, Result};
+use ancho_exec::plan::host::StoredScan;
 use ancho_proto::v1::JournalEntry;
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use cayenne::{

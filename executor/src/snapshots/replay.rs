@@ -1,7 +1,7 @@
 //! From the checkpoint of a journal to the committed version: each commit since is staged and published again, in order.
 use std::{collections::HashMap, io, ops::Range, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use ancho_macros::async_trait;
 use ancho_proto::v1 as proto;
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! Data files of a store, for an installation.
 use std::{io, ops::Range, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     snapshot::{SnapshotStore, StoredObject, names, pack},
 };

@@ -1,8 +1,6 @@
 //! Whether a manifest is what a snapshot says of it. Pure.
-use ancho_common::{
-    error::{Error, Result},
-    plan::host::StoredScan,
-};
+use ancho_core::error::{Error, Result};
+use ancho_exec::plan::host::StoredScan;
 use cayenne::PartitionManifest;
 
 use crate::storage::from_storage;
@@ -36,7 +34,8 @@ pub(super) fn check_part(wanted: &StoredScan, manifest: &PartitionManifest) -> R
 mod tests {
     use std::sync::Arc;
 
-    use ancho_common::{error::ErrorKind, ids::PartitionId, plan::snapshot_scan::SnapshotPart, snapshot::StoredObject};
+    use ancho_core::{error::ErrorKind, ids::PartitionId, snapshot::StoredObject};
+    use ancho_exec::plan::snapshot_scan::SnapshotPart;
     use arrow::datatypes::{DataType, Field, Schema};
     use cayenne::{Partition, PartitionIdentity, PartitionOptions};
 

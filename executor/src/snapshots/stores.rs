@@ -1,7 +1,7 @@
 //! The object stores that this executor has opened, and its reads of their data files.
 use std::{collections::HashMap, fmt, io, ops::Range, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     snapshot::{SnapshotLocation, SnapshotStore, names},
 };

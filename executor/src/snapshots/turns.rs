@@ -1,7 +1,7 @@
 //! Which partition is restored next: those that queries wait for in the order in which they were asked for, then the others.
 use std::{collections::VecDeque, sync::Arc};
 
-use ancho_common::ids::PartitionId;
+use ancho_core::ids::PartitionId;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 

@@ -2,7 +2,7 @@
 //! table; those that the newest listed snapshot names are not brought again.
 use std::collections::BTreeSet;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     snapshot::{SnapshotStore, StoredObject, names},
 };

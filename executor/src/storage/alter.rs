@@ -1,5 +1,5 @@
 //! Applies a table's column change to a partition.
-use ancho_common::{
+use ancho_core::{
     alter::{ColumnChange, added_field, without_initial_value},
     error::Error,
     ids::WriteId,

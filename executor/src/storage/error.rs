@@ -1,5 +1,5 @@
 //! The storage engine's errors in Ancho's kinds.
-use ancho_common::error::{Condition, Error, ErrorKind};
+use ancho_core::error::{Condition, Error, ErrorKind};
 use datafusion::error::DataFusionError;
 
 /// The error of a request that found no descriptor for a file. Nothing is damaged, and others close theirs soon.

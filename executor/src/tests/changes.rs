@@ -1,5 +1,5 @@
 //! Rows named by a scan, deleted by a write, and what happens when two writes name the same row.
-use ancho_common::{error::ErrorKind, plan::row_ids};
+use ancho_core::{error::ErrorKind, row_ids};
 use arrow::{
     array::{AsArray, UInt32Array},
     compute::{concat_batches, take_record_batch},

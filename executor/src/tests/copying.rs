@@ -1,5 +1,5 @@
 //! Partitions that go from one executor to another.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 
 use super::*;
 

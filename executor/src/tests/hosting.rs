@@ -1,5 +1,5 @@
 //! Partitions over restarts, damage, and what the schedulers say.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use datafusion::{
     logical_expr::Operator,
     physical_expr::expressions::{BinaryExpr, Column, lit},
@@ -323,9 +323,9 @@ fn schedulers_and_storage_engine_take_the_same_types() {
     for data_type in plain.iter().cloned().chain(nested) {
         let schema =
             Schema::new(vec![Field::new("k", DataType::Int64, false), Field::new("c", data_type.clone(), true)]);
-        let asked = ancho_common::storable::check(&schema);
+        let asked = ancho_core::storable::check(&schema);
         assert_eq!(asked.is_ok(), cayenne::check_schema(&schema).is_ok(), "{data_type}: {asked:?}");
-        let key = ancho_common::storable::is_key_type(&data_type);
+        let key = ancho_core::storable::is_key_type(&data_type);
         assert_eq!(key, cayenne::is_key_type(&data_type), "{data_type} as a primary key");
     }
 }

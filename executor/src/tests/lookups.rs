@@ -1,5 +1,5 @@
 //! Look-ups by key.
-use ancho_common::{
+use ancho_core::{
     compute::Compute,
     error::ErrorKind,
     lookup::{MAX_LOOKUPS, Shape, Target},

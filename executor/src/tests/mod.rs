@@ -14,12 +14,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::Error,
     ids::{PartitionId, WriteId},
-    plan::host::{LocalScan, ScanHost, ScanPartition},
     schema,
 };
+use ancho_exec::plan::host::{LocalScan, ScanHost, ScanPartition};
 use ancho_proto::v1::{self as proto, executor_client::ExecutorClient, stage_request::Body};
 use arrow::{
     array::{Int64Array, RecordBatch, StringArray},

@@ -1,7 +1,7 @@
 //! Compaction, parameters that change, and changes of columns, as assignments bring them.
 use std::collections::BTreeSet;
 
-use ancho_common::{alter::ColumnChange, error::ErrorKind, release::ClusterVersion, storable};
+use ancho_core::{alter::ColumnChange, error::ErrorKind, release::ClusterVersion, storable};
 use arrow::datatypes::{DataType, Field, IntervalUnit, TimeUnit};
 
 use super::*;
@@ -85,7 +85,7 @@ fn altered(assignment: proto::Assignment, version: u64, change: &ColumnChange, s
     proto::Assignment {
         version,
         commits,
-        schema: ancho_common::schema::to_ipc(schema).into(),
+        schema: ancho_core::schema::to_ipc(schema).into(),
         schema_version,
         ..assignment
     }
@@ -189,7 +189,7 @@ async fn rows_on_their_way_to_a_partition_that_is_made_anew_are_to_be_sent_again
     node.seal(sealed, false, &[(1, 1, 10)]).await.unwrap();
     let change = ColumnChange::Add { column: Field::new("more", DataType::Int64, true) };
     let schema = change.apply(&table_schema()).unwrap();
-    let empty = proto::Assignment { schema: ancho_common::schema::to_ipc(&schema).into(), ..assignment(1, 1, 0, &[]) };
+    let empty = proto::Assignment { schema: ancho_core::schema::to_ipc(&schema).into(), ..assignment(1, 1, 0, &[]) };
     node.assign(2, vec![empty]).await;
     let error = node.seal(open, false, &[(1, 1, 10)]).await.unwrap_err();
     assert_eq!(error.kind, ErrorKind::StaleRoute, "{error}");

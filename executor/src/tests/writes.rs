@@ -1,5 +1,5 @@
 //! Stage, seal, publish, discard.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::*;

@@ -1,14 +1,14 @@
 //! Converts and routes the chunks of a bulk ingestion that a scheduler forwards.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ipc::expanded_size,
-    plan::{
-        fitting::Fitting,
-        forward::{reply, write_of},
-        router::{RowRouter, chunks::EncodedChunk},
-    },
+};
+use ancho_exec::plan::{
+    fitting::Fitting,
+    forward::{reply, write_of},
+    router::{RowRouter, chunks::EncodedChunk},
 };
 use ancho_macros::async_trait;
 use ancho_proto::v1::{

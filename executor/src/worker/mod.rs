@@ -4,18 +4,18 @@ pub(crate) mod stable_scan;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::TableId,
-    partition::PartitionKey,
-    plan::{
-        channels::Channels,
-        host::ScanHost,
-        router::{PartitionAssigner, Route},
-        running::RunningQueries,
-        session::{WorkerParts, worker_with_sources},
-        write::WriteTarget,
-    },
+    partition::{PartitionKey, route::Route},
+};
+use ancho_exec::plan::{
+    channels::Channels,
+    host::ScanHost,
+    router::PartitionAssigner,
+    running::RunningQueries,
+    session::{WorkerParts, worker_with_sources},
+    write::WriteTarget,
 };
 use ancho_macros::async_trait;
 use ancho_proto::v1::{EnsurePartitionsRequest, scheduler_client::SchedulerClient};
@@ -24,7 +24,6 @@ use datafusion_distributed::{ExecuteTaskRequest, ProducerHead, TaskKey, Worker};
 use uuid::Uuid;
 
 use crate::cluster::KnownCluster;
-pub use crate::compat::query_worker;
 
 /// The query worker of an executor: `host` holds its partitions, `assigner` places rows of new partitions, and queries
 /// share the memory of `runtime`.
@@ -88,7 +87,7 @@ impl SchedulerAssigner {
             let mut client = SchedulerClient::new(self.channels.get(url)?);
             let mut request = tonic::Request::new(request.clone());
             if let Some(version) = schema_version {
-                request.metadata_mut().insert(ancho_common::rpc::SCHEMA_VERSION, version.into());
+                request.metadata_mut().insert(ancho_core::rpc::SCHEMA_VERSION, version.into());
             }
             let reply = tokio::select! {
                 reply = client.ensure_partitions(request) => reply,

@@ -1,16 +1,16 @@
 //! Serves the stable scan protocol: rows for readers with another plan key, and for caches of small tables.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     compute::task,
     error::{Error, Result},
-    plan::{
-        budget,
-        host::ScanHost,
-        pacing::pace,
-        session::apply_safe_defaults,
-        stable_scan::wire::{self, MAX_MESSAGE, Wanted},
-    },
+};
+use ancho_exec::plan::{
+    budget,
+    host::ScanHost,
+    pacing::pace,
+    session::apply_safe_defaults,
+    stable_scan::wire::{self, MAX_MESSAGE, Wanted},
 };
 use ancho_macros::async_trait;
 use ancho_proto::v1::{

@@ -44,7 +44,6 @@ impl Default for ClusterBuilder {
 
 impl ClusterBuilder {
     /// As the schedulers' `--spread-rows`.
-    #[doc(hidden)]
     #[must_use]
     pub fn spread_rows(mut self, rows: u64) -> Self {
         self.more.growth.rows = rows;
@@ -66,7 +65,6 @@ impl ClusterBuilder {
     }
 
     /// Streams of each executor, of which a query gets as many as it needs.
-    #[doc(hidden)]
     #[must_use]
     pub fn executor_streams(self, n: usize) -> Self {
         Self { fixes_streams: false, ..self.streams(n) }
@@ -109,7 +107,6 @@ impl ClusterBuilder {
 
     /// How long executors keep a superseded version that nobody reads.
     #[must_use]
-    #[doc(hidden)]
     pub fn version_retention(mut self, time: Duration) -> Self {
         self.version_retention = Some(time);
         self
@@ -204,14 +201,12 @@ impl Cluster {
     }
 
     /// Where the first scheduler serves PostgreSQL clients.
-    #[doc(hidden)]
     #[must_use]
     pub fn postgres_url(&self) -> String {
         self.postgres_urls().into_iter().next().unwrap_or_default()
     }
 
     /// The same for each scheduler.
-    #[doc(hidden)]
     #[must_use]
     pub fn postgres_urls(&self) -> Vec<String> {
         let addresses = self.schedulers.iter().filter_map(SchedulerHandle::postgres_addr);
@@ -240,7 +235,6 @@ impl Cluster {
         self.dir.path()
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn schedulers(&self) -> &[SchedulerHandle] {
         &self.schedulers

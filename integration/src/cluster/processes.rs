@@ -61,7 +61,6 @@ impl ProcessBuilder {
 
     /// The binary that the nodes start on, instead of today's.
     #[must_use]
-    #[doc(hidden)]
     pub fn binary(mut self, binary: &Path) -> Self {
         self.binary = Some(binary.to_owned());
         self
@@ -295,7 +294,6 @@ fn command_line(role: &str, flags: &[String], memory: &str) -> Vec<String> {
 ///
 /// # Errors
 /// It is not installed.
-#[doc(hidden)]
 pub fn clock_library() -> anyhow::Result<PathBuf> {
     let folders = [
         format!("/usr/lib/{}-linux-gnu", env::consts::ARCH),
@@ -602,7 +600,6 @@ impl Processes {
     }
 
     /// The same for each running node, the schedulers first.
-    #[doc(hidden)]
     pub async fn metric_by_node(&self, name: &str) -> anyhow::Result<Vec<f64>> {
         let nodes = self.schedulers.iter().map(|s| &s.node).chain(&self.executors);
         let mut values = Vec::new();
@@ -613,7 +610,6 @@ impl Processes {
     }
 
     /// The sums of metrics over the running schedulers, each of which is scraped once.
-    #[doc(hidden)]
     pub async fn scheduler_metrics<const N: usize>(&self, names: [&str; N]) -> anyhow::Result<[f64; N]> {
         let mut text = String::new();
         for SchedulerNode { node, .. } in &self.schedulers {

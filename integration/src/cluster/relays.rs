@@ -45,14 +45,12 @@ pub(super) struct Rules {
 impl Relays {
     /// Each host gets a loopback address of its own, so that nodes take each other for remote.
     #[must_use]
-    #[doc(hidden)]
     pub fn on_separate_hosts() -> Self {
         Self { separate_hosts: true, ..Self::default() }
     }
 
     /// The bytes that all hosts have sent each other.
     #[must_use]
-    #[doc(hidden)]
     pub fn bytes(&self) -> usize {
         self.rules.borrow().received.lock().unwrap_or_else(PoisonError::into_inner).values().sum()
     }
@@ -65,7 +63,6 @@ impl Relays {
 
     /// The bytes that other hosts have sent to a host so far.
     #[must_use]
-    #[doc(hidden)]
     pub fn received(&self, host: usize) -> usize {
         self.rules.borrow().received.lock().unwrap_or_else(PoisonError::into_inner).get(&host).copied().unwrap_or(0)
     }
@@ -81,7 +78,6 @@ impl Relays {
     }
 
     /// Turns every cut around in one step: what was held back passes, and nothing does the other way.
-    #[doc(hidden)]
     pub fn reverse_cuts(&self) {
         self.rules.send_modify(|rules| rules.cut = rules.cut.iter().map(|(from, to)| (*to, *from)).collect());
     }

@@ -5,7 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{error::ErrorKind, plan::pace::OPEN_STREAMS};
+use ancho_core::error::ErrorKind;
+use ancho_exec::plan::pace::OPEN_STREAMS;
 use ancho_integration::{
     Client,
     client::single_integer,

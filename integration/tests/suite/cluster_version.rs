@@ -1,7 +1,7 @@
 //! Nodes that are too old, data that is too new, and what executors learn of the cluster.
 use std::{path::Path, time::Duration};
 
-use ancho_common::release::Release;
+use ancho_core::release::Release;
 use ancho_executor::{Executor, ExecutorOptions};
 use ancho_integration::{
     client::{Client, single_integer},

@@ -1,7 +1,7 @@
 //! `COPY` between tables and local files: right rows, right counts, and nothing half done.
 use std::{fs, path::Path};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{Failure, first_column, single_integer},

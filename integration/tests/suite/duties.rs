@@ -1,7 +1,7 @@
 //! A panic in any background duty of a scheduler or an executor is counted, and the duty goes on with its work.
 use std::time::Duration;
 
-use ancho_common::recorder;
+use ancho_core::recorder;
 use ancho_executor::{Executor, ExecutorOptions};
 use ancho_integration::{Client, client::single_integer, run, turns, wait_until};
 use ancho_scheduler::{Scheduler, SchedulerOptions};

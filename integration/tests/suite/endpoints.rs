@@ -1,5 +1,5 @@
 //! Results with several endpoints, which all schedulers serve.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, client::Failure, cluster::processes::ProcessBuilder, run, turns};
 use anyhow::{Context, ensure};
 use arrow::{array::AsArray, datatypes::Int64Type};

@@ -1,7 +1,7 @@
 //! No value, name or `assert` message changes the kind, SQLSTATE or retryability of an error, wherever it arises.
 use std::{collections::BTreeSet, time::Duration};
 
-use ancho_common::error::{Condition, Error, ErrorKind, library_phrases};
+use ancho_core::error::{Condition, Error, ErrorKind, library_phrases};
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, gate, run, turns};
 use anyhow::ensure;
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use ancho_benchmarks::compare::{RowSet, diff};
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Answer, Client, Failure,
     client::single_integer,

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client, Failure,
     client::{first_column, single_integer},

@@ -1,7 +1,7 @@
 //! Short queries and small writes pass long queries, which take turns and all end.
 use std::time::Duration;
 
-use ancho_common::plan::pace::OPEN_STREAMS;
+use ancho_exec::plan::pace::OPEN_STREAMS;
 use ancho_integration::{client::single_integer, cluster::processes::ProcessBuilder, run, turns, wait_until};
 use anyhow::ensure;
 use tokio::task::JoinSet;

@@ -1,5 +1,5 @@
 //! What users get for typical mistakes: the SQLSTATE that other databases give, and one sentence without our internals.
-use ancho_common::error::{Culprit, ErrorKind};
+use ancho_core::error::{Culprit, ErrorKind};
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, ensure};
 

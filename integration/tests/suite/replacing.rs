@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client, Failure,
     client::first_column,

@@ -1,7 +1,7 @@
 //! Executors that keep their lease while they answer late, or cannot be reached by another executor.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     cluster::{executors_up, network::Network, processes::ProcessBuilder, relays::Relays},

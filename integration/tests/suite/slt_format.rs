@@ -1,5 +1,5 @@
 //! The reader of the SQL corpus, and its rules for comparing results.
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 use ancho_integration::{
     Answer, Failure, run,
     slt::{self, Case, Expected, Script},

@@ -1,7 +1,7 @@
 //! Mixed use for `ANCHO_SOAK_SECONDS`, an hour by default: what the cluster keeps must not grow with the time.
 use std::{env, fs, path::Path, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::Failure,

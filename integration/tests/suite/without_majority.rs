@@ -1,7 +1,7 @@
 //! A scheduler without a majority says what it knew last, and that nobody leads.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     cluster::processes::{ProcessBuilder, binary},
     run, turns,

@@ -1,7 +1,7 @@
 //! The result of an aggregation that a remote source computes, as a table.
 use std::sync::Arc;
 
-use ancho_common::plan::source_scan::{SourceScan, SourceScanExec};
+use ancho_exec::plan::source_scan::{SourceScan, SourceScanExec};
 use ancho_macros::async_trait;
 use ancho_sources::table::SourceTableRef;
 use arrow::datatypes::SchemaRef;

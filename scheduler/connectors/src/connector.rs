@@ -1,7 +1,7 @@
 //! What every kind of source offers.
 use std::sync::Arc;
 
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use ancho_files::Columns;
 use datafusion::{catalog::TableProvider, execution::SessionState};
 use futures::future::BoxFuture;

@@ -1,15 +1,14 @@
 //! Reads the outside sources of datasets and of `COPY`. A new kind of source implements [`Connector`] and is added to
 //! [`connector_for`].
 mod aggregated;
-mod compat;
 mod connector;
 pub mod file;
 pub mod filters;
 mod lifetime;
 pub mod remote;
 
-use ancho_common::spec::SourceSpec;
-pub use ancho_files::Columns;
+use ancho_core::spec::SourceSpec;
+use ancho_files::Columns;
 
 pub use self::connector::Connector;
 

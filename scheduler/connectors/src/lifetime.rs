@@ -1,7 +1,7 @@
 //! How long a scan keeps its source open.
 use std::{fmt::Debug, sync::Arc};
 
-use ancho_common::plan::pace::EndOfTask;
+use ancho_exec::plan::pace::EndOfTask;
 use ancho_sources::table::SourceTableRef;
 use datafusion::{catalog::Session, common::runtime::SpawnedTask};
 
@@ -19,7 +19,8 @@ pub(crate) fn held_for_query(session: &dyn Session, table: &SourceTableRef) -> A
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::{error::Result, plan::running::RunningQueries};
+    use ancho_core::error::Result;
+    use ancho_exec::plan::running::RunningQueries;
     use ancho_macros::async_trait;
     use ancho_sources::table::{ScanRequest, SourceTable};
     use arrow::datatypes::{Schema, SchemaRef};

@@ -1,14 +1,14 @@
 //! A remote source as a table. Its scans push down columns, filters and the limit, and run on the executors.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
-    plan::source_scan::{
-        SourceScan, SourceScanExec, parallelism,
-        provider::{Aggregation, Output, Source, SourceProvider},
-        source_error,
-    },
     source::remote::{Remote, mapping::has_native_types},
+};
+use ancho_exec::plan::source_scan::{
+    SourceScan, SourceScanExec, parallelism,
+    provider::{Aggregation, Output, Source, SourceProvider},
+    source_error,
 };
 use ancho_files::Columns;
 use ancho_macros::async_trait;
@@ -76,8 +76,7 @@ impl RemoteTable {
 
 impl Source for RemoteTable {
     fn has_infinite_times(&self) -> bool {
-        has_native_types(&self.remote)
-            || self.remote.kind() == ancho_common::source::remote::kind::RemoteKind::FlightSql
+        has_native_types(&self.remote) || self.remote.kind() == ancho_core::source::remote::kind::RemoteKind::FlightSql
     }
 
     fn aggregated(&self, aggregation: &Aggregation) -> Option<Arc<dyn TableProvider>> {
@@ -173,7 +172,7 @@ impl TableProvider for RemoteTable {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::source::remote::RemoteKind;
+    use ancho_core::source::remote::RemoteKind;
     use ancho_sources::table::SourceTable;
     use arrow::datatypes::{DataType, Field, Schema};
     use bytes::Bytes;

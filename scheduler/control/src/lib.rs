@@ -8,11 +8,8 @@
 //! * [`raft`] – the replicated log
 //! * [`sessions`] – executors' leases, heartbeats and assignments
 pub mod archive;
-#[doc(hidden)]
 pub mod collector;
-#[doc(hidden)]
 pub mod commit;
-mod compat;
 pub mod placement;
 pub mod raft;
 pub mod refresh;

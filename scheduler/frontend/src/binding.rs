@@ -29,7 +29,6 @@ use arrow::{
 use uuid::Uuid;
 
 use super::{edge::edge_schema, service::StatementKind};
-pub use crate::compat::binding::fit_parameters;
 
 /// Key of the metadata that marks a parameter as an operand of arithmetic.
 const OPERAND: &str = "ancho.operand";
@@ -39,7 +38,6 @@ const DIVISION: &str = "/";
 const SUGGESTED: &str = "ancho.suggested";
 
 /// Notes a parameter's type for PostgreSQL clients. It changes nothing for others.
-#[doc(hidden)]
 #[must_use]
 pub fn with_suggested_type(mut parameter: Field, suggested: Option<PgType>) -> Field {
     if let Some(suggested) = suggested.filter(|suggested| *suggested != PgType::of(&parameter)) {

@@ -28,7 +28,6 @@ const MAX_REQUEST_ID: usize = 128;
 const KEEP_SLOT: Duration = Duration::from_secs(1);
 
 /// The place of a running update in admission control.
-#[doc(hidden)]
 pub trait AdmissionSlot: Debug + Send + Sync {
     /// Lets another statement have the slot.
     ///
@@ -44,7 +43,6 @@ pub trait AdmissionSlot: Debug + Send + Sync {
 }
 
 /// An update holds no slot until this is dropped.
-#[doc(hidden)]
 #[derive(Debug)]
 #[must_use]
 pub struct Aside(Arc<dyn AdmissionSlot>);
@@ -212,14 +210,12 @@ impl Caller {
     }
 
     /// The same caller, whose update runs in this slot.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_slot(self, slot: Arc<dyn AdmissionSlot>) -> Self {
         Self { slot: Some(slot), ..self }
     }
 
     /// A token that is cancelled once the caller has gone.
-    #[doc(hidden)]
     #[must_use]
     pub fn gone_token(&self) -> CancellationToken {
         self.gone.child_token()
@@ -282,7 +278,6 @@ impl Caller {
     ///
     /// # Errors
     /// As [`unless_gone`](Self::unless_gone).
-    #[doc(hidden)]
     pub async fn unless_gone_leaving<T>(&self, left: &str, work: BoxFuture<'_, Result<T>>) -> Result<T> {
         tokio::select! {
             biased;
@@ -305,7 +300,6 @@ impl Caller {
     }
 
     /// Frees the update's slot while it waits for other updates.
-    #[doc(hidden)]
     #[must_use]
     pub fn step_aside(&self) -> Option<Aside> {
         self.slot.as_ref().map(Aside::of)
@@ -316,7 +310,6 @@ impl Caller {
     ///
     /// # Errors
     /// Also those of [`AdmissionSlot::release`].
-    #[doc(hidden)]
     pub fn await_store<T>(&self, work: impl Future<Output = Result<T>>) -> impl Future<Output = Result<T>> {
         self.without_slot(self.unless_gone(work))
     }
@@ -325,7 +318,6 @@ impl Caller {
     ///
     /// # Errors
     /// As [`await_store`](Self::await_store).
-    #[doc(hidden)]
     pub async fn await_store_leaving<T>(&self, left: &str, work: BoxFuture<'_, Result<T>>) -> Result<T> {
         self.without_slot(self.unless_gone_leaving(left, work)).await
     }

@@ -15,7 +15,6 @@ pub const PRIMARY_KEY: &str = "ancho.primary_key";
 /// stream that was cancelled from one that is complete.
 pub const END_MARKER: &str = "ancho.end_marker";
 /// In the metadata of a field of strings: the SQL type that its column gets in a new table, such as `JSON` or `UUID`.
-#[doc(hidden)]
 pub const SQL_TYPE: &str = "ancho.sql_type";
 
 /// How the table is to be declared. What is empty was not stated.

@@ -21,10 +21,8 @@
 pub mod auth;
 pub mod binding;
 mod block;
-#[doc(hidden)]
 pub mod cache_control;
 pub mod caller;
-mod compat;
 pub mod connection;
 mod console;
 pub mod edge;
@@ -36,11 +34,8 @@ pub mod jobs;
 mod message_size;
 pub mod metrics;
 mod named;
-#[doc(hidden)]
 pub mod parts;
-#[doc(hidden)]
 pub mod positions;
-#[doc(hidden)]
 pub mod postgres;
 mod probes;
 mod query_stream;
@@ -55,16 +50,12 @@ pub mod statements;
 pub mod status;
 
 pub use self::{
-    compat::placeholders,
     server::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle},
     service::{
         CatalogListing, PreparedStatement, QueryStream, Readiness, SharedService, SqlService, StatementKind, TableInfo,
         TableType,
     },
 };
-
-#[doc(hidden)]
-pub use ancho_core::error::Result;
 
 #[cfg(test)]
 mod tests;

@@ -18,9 +18,7 @@ use metrics::{
     Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
 
-pub use ancho_core::recorder::UPKEEP_INTERVAL;
-
-pub use crate::compat::metrics::install_recorder;
+use ancho_core::recorder::UPKEEP_INTERVAL;
 
 /// Starts the recorder of this process, which all its nodes share, and describes what is counted here. It gives no
 /// handle, so that the series of dropped tables can be removed.

@@ -5,6 +5,7 @@ use ancho_core::{
     error::{Error, ErrorKind, Result},
     identity::{Identity, Role},
     notice::Notices,
+    tls::Connection,
     trace::TraceContext,
 };
 use http::{Extensions, HeaderMap};
@@ -13,7 +14,6 @@ use tokio::time::{Instant, timeout_at};
 pub use crate::session::Settings;
 use crate::{
     cache_control::CacheControl,
-    connection::Connection,
     parts::ResultPart,
     session::{Lease, Session, Sessions},
 };
@@ -24,7 +24,6 @@ const MAX_QUERY_ID_BYTES: usize = 128;
 
 /// Who makes a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Principal {
     /// Code in the scheduler's own process.
     #[default]
@@ -76,7 +75,6 @@ pub enum Protocol {
 
 /// The context of one request. The default is a local caller without a deadline.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RequestContext {
     /// Who asks.
     pub principal: Principal,
@@ -93,15 +91,11 @@ pub struct RequestContext {
     /// The client's span, if this process exports traces.
     pub trace: TraceContext,
     /// What the response tells the client besides the result.
-    #[doc(hidden)]
     pub notices: Notices,
     /// The part of a query's result that is asked for, if not all.
-    #[doc(hidden)]
     pub part: Option<ResultPart>,
     /// The front end only tries whether a statement can be planned; the client does not learn of a failure.
-    #[doc(hidden)]
     pub is_probe: bool,
-    #[doc(hidden)]
     pub cache_control: CacheControl,
 }
 
@@ -141,14 +135,12 @@ impl RequestContext {
     }
 
     /// The user who has logged in, or the one of `SET SESSION AUTHORIZATION`.
-    #[doc(hidden)]
     #[must_use]
     pub fn session_user(&self) -> &str {
         self.settings.session_authorization.as_deref().unwrap_or(self.principal.name())
     }
 
     /// The role of `SET ROLE`, or else the session's user.
-    #[doc(hidden)]
     #[must_use]
     pub fn current_user(&self) -> &str {
         self.settings.role.as_deref().unwrap_or(self.session_user())

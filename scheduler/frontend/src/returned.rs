@@ -63,7 +63,6 @@ impl ReturnedRows {
     }
 
     /// All rows; `announced` is their schema if nothing ran.
-    #[doc(hidden)]
     pub fn take(&self, announced: SchemaRef) -> Result<RecordBatch> {
         let batches = std::mem::take(&mut *self.batches.lock());
         concatenated(&batches.first().map_or(announced, RecordBatch::schema), &batches)

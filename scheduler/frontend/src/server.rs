@@ -63,7 +63,6 @@ pub struct FrontendOptions {
 
 /// Optional parts of the front ends.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct FrontendExtras {
     /// Checks the credentials of clients. Without it, every client is admin.
     pub authenticator: Option<SharedAuthenticator>,
@@ -78,11 +77,8 @@ pub struct FrontendExtras {
     /// What `/v1/quorum` on the metrics port answers.
     pub has_quorum: Arc<AtomicBool>,
     /// The node's supervisor.
-    #[doc(hidden)]
     pub duties: Supervisor,
-    #[doc(hidden)]
     pub postgres: PostgresOptions,
-    #[doc(hidden)]
     pub cancels: Cancels,
 }
 
@@ -94,7 +90,6 @@ impl Frontends {
     ///
     /// # Errors
     /// A socket cannot be opened, or the metrics recorder cannot be installed.
-    #[doc(hidden)]
     pub async fn serve(
         service: Arc<dyn Service>,
         options: FrontendOptions,
@@ -162,7 +157,6 @@ pub struct FrontendsHandle {
     pub http_addr: Option<SocketAddr>,
     /// Where Prometheus can scrape.
     pub metrics_addr: Option<SocketAddr>,
-    #[doc(hidden)]
     pub postgres_addr: Option<SocketAddr>,
     stop: CancellationToken,
     draining: CancellationToken,

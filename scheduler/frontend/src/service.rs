@@ -17,7 +17,6 @@ use serde::Serialize;
 
 pub use super::query_stream::QueryStream;
 use super::{caller::Caller, parts::LocatedPart, request::RequestContext};
-pub use crate::compat::sql_service::{SharedService, SqlService};
 
 /// Whether a statement yields rows or changes something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,7 +144,6 @@ impl fmt::Display for Ingest {
 }
 
 /// A statement, and who sends it.
-#[doc(hidden)]
 #[derive(Clone, Copy)]
 pub struct Request<'a> {
     pub context: &'a RequestContext,
@@ -159,7 +157,6 @@ pub struct Request<'a> {
 }
 
 /// The table of a `COPY` from or to the client.
-#[doc(hidden)]
 #[derive(Clone, Copy)]
 pub struct CopiedTable<'a> {
     /// The parts of its name.
@@ -169,7 +166,6 @@ pub struct CopiedTable<'a> {
 }
 
 /// What to do with a statement.
-#[doc(hidden)]
 pub enum Operation {
     /// Plan it without effect. With one row of parameters, the plan is the one that would run for them.
     Prepare,
@@ -186,7 +182,6 @@ pub enum Operation {
 }
 
 /// The result of an [`Operation`].
-#[doc(hidden)]
 pub enum Outcome {
     Prepared(PreparedStatement),
     Parts(Vec<LocatedPart>),
@@ -198,17 +193,14 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    #[doc(hidden)]
     pub fn prepared(self) -> Result<PreparedStatement> {
         if let Self::Prepared(prepared) = self { Ok(prepared) } else { Err(Error::internal("a prepare gave no plan")) }
     }
 
-    #[doc(hidden)]
     pub fn rows(self) -> Result<QueryStream> {
         if let Self::Rows(rows) = self { Ok(rows) } else { Err(Error::internal("a query gave no result")) }
     }
 
-    #[doc(hidden)]
     pub fn changed(self) -> Result<i64> {
         if let Self::Changed(rows) = self { Ok(rows) } else { Err(Error::internal("an update gave no count")) }
     }
@@ -219,7 +211,6 @@ impl Outcome {
 /// The front ends never drop the future of a call that has a [`Caller`]. If the caller has gone before the commit, the
 /// call ends without effect.
 // Not `async_trait`: under its bounds the compiler proves anew for each method that plans are `Send`, which takes seconds.
-#[doc(hidden)]
 pub trait Service: Any + Send + Sync {
     /// Plans or runs a statement. `Conflict` if its transaction is not open at this scheduler.
     fn execute<'a>(&'a self, request: Request<'a>, operation: Operation) -> BoxFuture<'a, Result<Outcome>>;

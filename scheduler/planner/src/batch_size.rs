@@ -5,15 +5,13 @@
 //! sources.
 use std::sync::Arc;
 
-use ancho_common::{
-    json_paths::is_path,
-    plan::{
-        exchange::is_packed, memory_settings::LARGE_BATCH_ROWS, scan::CayenneScanExec,
-        stable_scan::small_table::SmallTableExec, write::PartitionWriteExec,
-    },
-    tree::Tree,
-};
 use ancho_control::state::ClusterState;
+use ancho_core::tree::Tree;
+use ancho_exec::plan::{
+    exchange::is_packed, memory_settings::LARGE_BATCH_ROWS, scan::CayenneScanExec,
+    stable_scan::small_table::SmallTableExec, write::PartitionWriteExec,
+};
+use ancho_types::json_paths::is_path;
 use arrow::datatypes::{DataType, FieldRef, Schema};
 use datafusion::{
     common::tree_node::TreeNodeRecursion,

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::plan::file_write::{FileTarget, FileWriteExec, output_schema};
+use ancho_exec::plan::file_write::{FileTarget, FileWriteExec, output_schema};
 use datafusion::{
     common::{DFSchema, DFSchemaRef},
     error::{DataFusionError, Result},

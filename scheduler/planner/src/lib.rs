@@ -19,12 +19,9 @@ pub mod attempt;
 mod batch_size;
 pub mod catalog;
 pub mod clustering;
-mod compat;
 pub mod distribute;
 pub mod explain;
-#[doc(hidden)]
 pub mod file_write;
-#[doc(hidden)]
 pub mod incremental;
 mod internal_queries;
 pub mod lookup;
@@ -42,5 +39,3 @@ pub mod subqueries;
 mod tests;
 mod uuid_values;
 pub mod write;
-
-pub use self::compat::{cost, reduce};

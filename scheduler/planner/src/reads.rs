@@ -7,14 +7,14 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Partition, ReadVersions, Table, View, ViewRead};
+use ancho_core::{
     alter::{ColumnChange, uncommitted, visible},
     error::{Error, Result},
-    functions::row_filter,
     ids::{PartitionId, TableId},
     partition::{PartitionKey, Partitioner},
 };
-use ancho_control::state::{ClusterState, Partition, ReadVersions, Table, View, ViewRead};
+use ancho_semantics::functions::row_filter;
 use datafusion::logical_expr::Expr;
 use parking_lot::Mutex;
 
@@ -78,7 +78,6 @@ impl ReadSet {
     }
 
     /// The tables that another run would read in a later state, where some may have been replaced.
-    #[doc(hidden)]
     #[must_use]
     pub fn table_ids_in(&self, state: &ClusterState) -> BTreeSet<TableId> {
         let current = |reads: &TableReads| state.table(&reads.table.name).map_or(reads.table.id, |now| now.id);
@@ -92,7 +91,6 @@ impl ReadSet {
     }
 
     /// Whether no table or view that was read has changed in a later state.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_current_in(&self, state: &ClusterState) -> bool {
         let is_current = |reads: &TableReads| reads.table_in(state).is_ok_and(|now| now.version == reads.table.version);
@@ -107,7 +105,6 @@ impl ReadSet {
 
     /// The reads of a transaction with DDL, under the names of its snapshot and without what it has created. With `only`,
     /// just those of these tables.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_committed(&self, snapshot: &ClusterState, only: Option<&BTreeSet<TableId>>) -> Self {
         let mut tables = self.tables.lock().clone();
@@ -120,7 +117,6 @@ impl ReadSet {
     }
 
     /// These reads and others, which are validated apart.
-    #[doc(hidden)]
     #[must_use]
     pub fn and(self, others: Self) -> Self {
         let others = others.tables.into_inner().into_iter();
@@ -129,7 +125,6 @@ impl ReadSet {
     }
 
     /// Counts all rows and columns of a table as read.
-    #[doc(hidden)]
     pub fn record_all(&self, table: &Arc<Table>) {
         let partitions: Vec<&Partition> = table.partitions.values().collect();
         self.record(table, &Scan { partitions: &partitions, projection: None, filters: &[], is_in_utc: true });
@@ -228,7 +223,6 @@ impl TableReads {
     }
 
     /// Accepts the name that the table has in a later state.
-    #[doc(hidden)]
     pub fn follow_rename(&mut self, now: &Table) {
         Arc::make_mut(&mut self.table).name = now.name.clone();
     }

@@ -5,7 +5,7 @@
 //! rounds read the gathered rows in the scheduler.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::tree::PlanTree;
+use ancho_core::tree::PlanTree;
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},

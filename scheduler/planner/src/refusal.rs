@@ -1,7 +1,7 @@
 //! Why a statement cannot be run as it was planned, and what its next plan must do without.
 use std::fmt;
 
-use ancho_common::error::{Condition, Error, ErrorKind};
+use ancho_core::error::{Condition, Error, ErrorKind};
 use datafusion::error::DataFusionError;
 
 use crate::options::PlanOptions;
@@ -139,7 +139,7 @@ mod tests {
             let error = Error::internal("x").with(condition).context("a write");
             assert_eq!(PlanError::from(DataFusionError::from(error)).replan, Some(replan));
         }
-        for phrase in ancho_common::error::library_phrases() {
+        for phrase in ancho_core::error::library_phrases() {
             assert_eq!(PlanError::from(Error::invalid(phrase.as_str())).replan, None);
             assert_eq!(PlanError::from(DataFusionError::Plan(phrase)).replan, None);
         }

@@ -1,5 +1,5 @@
 //! Finds the scans of a logical plan, and what they read.
-use ancho_common::tree::PlanTree;
+use ancho_core::tree::PlanTree;
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
     datasource::{DefaultTableSource, TableProvider},

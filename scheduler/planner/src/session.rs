@@ -4,12 +4,14 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Executor};
+use ancho_core::{
     compute::workload::Workload,
     error::{Error, Result},
-    functions::{aggregates, functions, window_functions},
-    operators::Switches,
     partition::functions,
+};
+use ancho_exec::{
+    operators::Switches,
     plan::{
         calls::NodeName,
         channels::Channels,
@@ -17,10 +19,12 @@ use ancho_common::{
         running::{RunningQueries, RunningQuery},
         session::{WorkerParts, apply_safe_defaults, extend, options_header, plan_key},
     },
+};
+use ancho_semantics::{
+    dialect::binary_names::BinaryNames,
+    functions::{aggregates, functions, window_functions},
     workarounds,
 };
-use ancho_control::state::{ClusterState, Executor};
-use ancho_semantics::dialect::binary_names::BinaryNames;
 use ancho_sql::passes::Catalog;
 use arrow::ipc::CompressionType;
 use datafusion::{
@@ -37,7 +41,6 @@ use super::{
     catalog::{AnchoCatalog, CATALOG, DEFAULT_SCHEMA},
     write::AnchoQueryPlanner,
 };
-pub use crate::compat::session::with_s3;
 use crate::{
     catalog::{
         aggregates::PlannedAggregates,
@@ -243,7 +246,6 @@ impl Sessions {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    #[doc(hidden)]
     pub fn open_as(
         &self,
         state: &Arc<ClusterState>,
@@ -258,7 +260,6 @@ impl Sessions {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    #[doc(hidden)]
     pub fn open_on(
         &self,
         state: &Arc<ClusterState>,

@@ -4,7 +4,7 @@
 //! and a literal also lets partitions and files be pruned.
 use std::collections::HashMap;
 
-use ancho_common::{
+use ancho_core::{
     error::{Condition, Error},
     tree::{PlanTree, Tree},
 };
@@ -118,7 +118,7 @@ fn has_small_state(aggregate: &Expr) -> bool {
 ///
 /// # Errors
 /// The subquery returned more than one row.
-pub fn value_of(plan: &LogicalPlan, batches: &[RecordBatch]) -> ancho_common::error::Result<ScalarValue> {
+pub fn value_of(plan: &LogicalPlan, batches: &[RecordBatch]) -> ancho_core::error::Result<ScalarValue> {
     let rows: usize = batches.iter().map(RecordBatch::num_rows).sum();
     if rows > 1 {
         return Err(Error::invalid(format!(

@@ -5,21 +5,21 @@ mod long_lists;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    ids::{ExecutorId, RequestId, TableId, WriteId},
-    partition::PartitionKey,
-    plan::{
-        bucket_route::BucketRoute,
-        channels::Channels,
-        router::{PartitionAssigner, Route},
-        running::RunningQueries,
-        session::{WorkerParts, plan_key, worker},
-    },
-    tree::Tree,
-};
 use ancho_control::{
     placement,
     state::{ClusterState, ColumnSummary, Command, Outcome, Request, StagedPart, TableName},
+};
+use ancho_core::{
+    ids::{ExecutorId, RequestId, TableId, WriteId},
+    partition::{PartitionKey, route::Route},
+    tree::Tree,
+};
+use ancho_exec::plan::{
+    bucket_route::BucketRoute,
+    channels::Channels,
+    router::PartitionAssigner,
+    running::RunningQueries,
+    session::{WorkerParts, plan_key, worker},
 };
 use ancho_macros::async_trait;
 use ancho_sql::{parse::parse_query, passes::of_query};
@@ -46,8 +46,8 @@ struct NoWrites;
 
 #[async_trait]
 impl PartitionAssigner for NoWrites {
-    async fn ensure(&self, _: TableId, _: &[PartitionKey]) -> ancho_common::error::Result<Vec<Route>> {
-        Err(ancho_common::error::Error::internal("these tests write nothing"))
+    async fn ensure(&self, _: TableId, _: &[PartitionKey]) -> ancho_core::error::Result<Vec<Route>> {
+        Err(ancho_core::error::Error::internal("these tests write nothing"))
     }
 }
 
@@ -316,7 +316,7 @@ async fn the_guard_rejects_a_wrong_route() {
     ];
     for mistake in mistakes {
         let error = guard::check(&rerouted(Arc::clone(&plan), mistake)).unwrap_err().error;
-        assert_eq!(error.kind, ancho_common::error::ErrorKind::Internal);
+        assert_eq!(error.kind, ancho_core::error::ErrorKind::Internal);
         assert!(error.message.contains("misses the readers of its buckets"), "{error}");
     }
 }
@@ -582,6 +582,6 @@ async fn a_partition_without_owner_is_an_error_that_names_it() {
     apply(&mut state, Command::ExecutorDown { executor: ExecutorId("e1".into()), incarnation: "1".into() });
     let error = plan(&Arc::new(state), "select count(*) from a", PlanOptions::default()).await.unwrap_err();
     let error = error.error;
-    assert_eq!(error.kind, ancho_common::error::ErrorKind::Unavailable);
+    assert_eq!(error.kind, ancho_core::error::ErrorKind::Unavailable);
     assert!(error.message.contains("table a: partition") && error.message.contains("127.0.0.1"), "{error}");
 }

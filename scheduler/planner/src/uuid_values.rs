@@ -1,5 +1,5 @@
 //! The stored form of a UUID that a statement gives as a string.
-use ancho_common::text_types::TextType;
+use ancho_core::text_types::TextType;
 use datafusion::common::ScalarValue;
 
 /// What the cast to `UUID` makes of a value; `None` if it fails.

@@ -10,16 +10,14 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use ancho_common::{
-    ids::PartitionId,
-    plan::{
-        changes::WriteForm,
-        row_checks::RowChecks,
-        scan::CayenneScanExec,
-        write::{PartitionWriteExec, WriteTarget, checked_output_schema},
-    },
-};
 use ancho_control::state::{Partition, Table};
+use ancho_core::ids::PartitionId;
+use ancho_exec::plan::{
+    changes::WriteForm,
+    row_checks::RowChecks,
+    scan::CayenneScanExec,
+    write::{PartitionWriteExec, WriteTarget, checked_output_schema},
+};
 use ancho_macros::async_trait;
 use datafusion::{
     catalog::Session,
@@ -66,7 +64,6 @@ impl WriteNode {
     }
 
     /// As [`try_new`](Self::try_new), for a table with constraints.
-    #[doc(hidden)]
     pub fn checked(input: LogicalPlan, target: Arc<WriteTarget>, checks: Arc<RowChecks>) -> Result<Self> {
         let schema = Arc::new(DFSchema::try_from(checked_output_schema(&checks).as_ref().clone())?);
         Ok(Self { input, target, checks, schema })
@@ -172,7 +169,7 @@ fn scanned_partitions(plan: &Arc<dyn ExecutionPlan>, table: &Table) -> Option<BT
     while let Some(plan) = pending.pop() {
         if let Some(scan) = plan.downcast_ref::<CayenneScanExec>() {
             let source = scan.source();
-            if source.table_id == table.id && ancho_common::row_ids::are_in(&source.schema) {
+            if source.table_id == table.id && ancho_core::row_ids::are_in(&source.schema) {
                 scanned.get_or_insert_default().extend(source.partitions.iter().map(|placed| placed.scan.partition));
             }
         }
@@ -182,7 +179,6 @@ fn scanned_partitions(plan: &Arc<dyn ExecutionPlan>, table: &Table) -> Option<BT
 }
 
 /// Whether an `ORDER BY` decides the order of the plan's rows. Only the scheduler sees them in that order.
-#[doc(hidden)]
 #[must_use]
 pub fn is_sorted(mut plan: &LogicalPlan) -> bool {
     use LogicalPlan::{Filter, Limit, Projection, Sort, SubqueryAlias, Unnest};

@@ -12,13 +12,10 @@
 //! * [`limits`] – bounds on a statement's size, depth and planning time
 pub mod ast;
 mod bind;
-mod compat;
 pub mod decorrelate;
-#[doc(hidden)]
 pub mod dialect;
 pub mod limits;
 pub mod logical;
-#[doc(hidden)]
 pub mod on_demand;
 pub mod parse;
 pub mod passes;
@@ -26,6 +23,3 @@ pub mod redact;
 mod syntax;
 #[cfg(test)]
 mod tests;
-
-#[doc(hidden)]
-pub use ancho_core::ignored;

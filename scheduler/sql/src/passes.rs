@@ -22,13 +22,11 @@ use datafusion::{
 };
 use futures::FutureExt;
 
-#[doc(hidden)]
 pub use crate::bind::{
     Catalog, FoundFunction, Protected, RowRule, Rules, Sought, SqlFunction, bare_unit, check_decimals,
     has_parameter_in_values, is_barrier, lambda_of, locate_in_body, locate_in_row, reference_of, unchecked,
     with_parameter_types,
 };
-pub use crate::compat::passes::{PASSES, Pass, run_on_query, run_on_result, run_on_table_query};
 use crate::{
     ast::{catalog_forms, clauses},
     bind,
@@ -43,7 +41,6 @@ use crate::{
 };
 
 /// The only pass that a plan does not need, and that `disable_rules` takes.
-#[doc(hidden)]
 pub const SIMPLIFY_QUANTIFIERS: &str = "ancho_simplify_quantifiers";
 
 type OfStatement = fn(&mut Sql) -> Result<()>;
@@ -109,7 +106,6 @@ pub fn of_query(mut query: Box<Query>) -> Result<Statement> {
 }
 
 /// In a session whose statements are pieces of the client's text, so that their positions would mislead.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Unlocated;
 
@@ -125,7 +121,6 @@ pub async fn plan(session: &SessionState, statement: Statement) -> Result<Logica
 ///
 /// # Errors
 /// As [`plan`].
-#[doc(hidden)]
 pub async fn plan_for(session: &SessionState, statement: Statement, is_for_client: bool) -> Result<LogicalPlan> {
     // Its type is erased, since callers nest futures up to the compiler's limit.
     let planned = bind::plan(session, statement, is_for_client).boxed().await;
@@ -139,7 +134,6 @@ pub async fn plan_for(session: &SessionState, statement: Statement, is_for_clien
 ///
 /// # Errors
 /// It is wrong.
-#[doc(hidden)]
 pub fn condition(session: &SessionState, dialect: SqlDialect, sql: &str, rows: &LogicalPlan) -> Result<Expr> {
     let mut query = parse_query(&format!("SELECT 1 WHERE {sql}")).map_err(|error| Error::invalid(error.message))?;
     clauses::resolve(&mut query)?;
@@ -160,7 +154,6 @@ pub fn run_on_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
 ///
 /// # Errors
 /// As [`run_on_plan`].
-#[doc(hidden)]
 pub fn run_enabled_on_plan(plan: LogicalPlan, is_enabled: &dyn Fn(&str) -> bool) -> Result<LogicalPlan> {
     let mut enabled = OF_PLAN.iter().filter(|(name, _)| *name != SIMPLIFY_QUANTIFIERS || is_enabled(name));
     enabled.try_fold(plan, |plan, (_, run)| run(plan))

@@ -21,7 +21,6 @@ pub fn redacted(sql: &str) -> String {
 
 /// A [`redacted`] text up to where a password may follow. In a statement that was refused, the quotes or keywords that
 /// mark one may be wrong.
-#[doc(hidden)]
 #[must_use]
 pub fn cut_before_secrets(shown: &str) -> String {
     const HARMLESS: [&str; 9] = [HIDDEN, "with", "password", "null", "role", "read", "write", "admin", "none"];
@@ -49,7 +48,6 @@ pub fn cut_before_secrets(shown: &str) -> String {
 }
 
 /// The error of a statement as later statements may repeat it: they cannot tell its secrets.
-#[doc(hidden)]
 #[must_use]
 pub fn repeatable_error(mut error: Error, sql: &str) -> Error {
     const MAX_SCANNED_BYTES: usize = 1 << 20;

@@ -5,13 +5,13 @@ mod url;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::{
-    error::{Error, Result},
-    spec::{CatalogSpec, Document},
-};
 use ancho_control::state::{
     ClusterState,
     source_catalogs::{SourceCatalog, SourceCatalogChange},
+};
+use ancho_core::{
+    error::{Error, Result},
+    spec::{CatalogSpec, Document},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};

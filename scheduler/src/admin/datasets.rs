@@ -1,6 +1,6 @@
 //! The status of datasets, and requests about their refreshes.
-use ancho_common::error::Result;
 use ancho_control::state::{TableName, lookup::awaited};
+use ancho_core::error::Result;
 use ancho_planner::catalog::guard::shown_cause;
 use serde::Deserialize;
 use serde_json::{Value, json};

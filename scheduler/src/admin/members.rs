@@ -1,12 +1,12 @@
 //! What operators do to executors: empty one, take it back, forget it, and make the cluster even.
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    ids::ExecutorId,
-};
 use ancho_control::{
     placement::{PlacementPolicy, moves},
     raft::submit::propose,
     state::{ClusterState, Command, Executor},
+};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    ids::ExecutorId,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -11,7 +11,7 @@ pub mod status;
 mod upgrade;
 pub mod verify;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     redact,
 };

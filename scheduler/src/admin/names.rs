@@ -1,18 +1,18 @@
 //! Keeps the executors' names in the cluster state, so that one that is down has its name too.
 use std::{collections::BTreeSet, time::Duration};
 
-use ancho_common::{
-    duty::Wakeups,
-    error::Result,
-    node_calls::{self, decode},
-    plan::channels::Channels,
-    probe::NAME_CALL,
-    release::ClusterVersion,
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, Executor},
 };
+use ancho_core::{
+    duty::Wakeups,
+    error::Result,
+    node_calls::{self, decode},
+    probe::NAME_CALL,
+    release::ClusterVersion,
+};
+use ancho_exec::plan::channels::Channels;
 use bytes::Bytes;
 use serde_json::Value;
 use tokio::time::Instant;

@@ -2,21 +2,21 @@
 //! its place by one entry of the log. Whatever fails before that gives nothing up.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    durability::DURABILITY,
-    error::{Error, ErrorKind, Result},
-    ids::{PartitionId, TableId},
-    partition::{PartitionKey, PartitionSpec},
-    plan::snapshot_scan::{SnapshotPart, SnapshotSource},
-    release::ClusterVersion,
-    snapshot::{names, policy::OPTIONS},
-    table_options::SPREAD,
-};
 use ancho_control::{
     raft::submit::propose,
     sessions::{stored::replayed, unserved},
     state::{ClusterState, Command, NewPartition, NewTable, Outcome, Partition, PublishedSnapshot, Table},
 };
+use ancho_core::{
+    durability::DURABILITY,
+    error::{Error, ErrorKind, Result},
+    ids::{PartitionId, TableId},
+    partition::{PartitionKey, PartitionSpec},
+    release::ClusterVersion,
+    snapshot::{names, policy::OPTIONS},
+    table_options::SPREAD,
+};
+use ancho_exec::plan::snapshot_scan::{SnapshotPart, SnapshotSource};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
     catalog::{definition::new_table, published::PublishedTable},

@@ -6,7 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_control::{
+    archive::{self, Name},
+    raft::{MAX_MESSAGE_BYTES, submit::propose},
+    state::{Catalog, ClusterState, Command, Liveness, Restore, RestoreReport, Table},
+};
+use ancho_core::{
     clock::now_ms,
     cold_tier::claims_folder,
     error::{Error, Result},
@@ -16,11 +21,6 @@ use ancho_common::{
     release::ClusterVersion,
     rpc,
     snapshot::{SnapshotLocation, SnapshotStore},
-};
-use ancho_control::{
-    archive::{self, Name},
-    raft::{MAX_MESSAGE_BYTES, submit::propose},
-    state::{Catalog, ClusterState, Command, Liveness, Restore, RestoreReport, Table},
 };
 use ancho_proto::v1::{InventoryRequest, recovery_client::RecoveryClient};
 use futures::future::join_all;

@@ -1,6 +1,6 @@
 //! Adds and removes schedulers.
-use ancho_common::error::Result;
 use ancho_control::raft::RaftNode;
+use ancho_core::error::Result;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

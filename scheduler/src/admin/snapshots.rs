@@ -1,11 +1,11 @@
 //! `ancho snapshot` and its HTTP form: the snapshots of a table, a new one, which one readers are given, and the way back to one.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, PublishedSnapshot, Table, TableName, lookup::existing};
+use ancho_core::{
     error::{Error, Result},
     snapshot::{Head, HeadEntry},
 };
-use ancho_control::state::{ClusterState, PublishedSnapshot, Table, TableName, lookup::existing};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::table_name;
 use datafusion::common::TableReference;
@@ -103,7 +103,7 @@ async fn list(engine: &StatementContext, name: &TableName) -> Result<Value> {
     }
     // Where nothing was published and no place is known there is nothing to be read.
     let head = match engine.publisher().listed(&state, &table).await {
-        Err(error) if error.kind == ancho_common::error::ErrorKind::Invalid && known.is_empty() => Ok(None),
+        Err(error) if error.kind == ancho_core::error::ErrorKind::Invalid && known.is_empty() => Ok(None),
         head => head,
     };
     match head {

@@ -1,13 +1,13 @@
 //! The cluster at a glance: for `ancho cluster status`, `GET /v1/cluster` and readiness.
 use std::time::Duration;
 
-use ancho_common::rpc;
 use ancho_control::{
     placement::zones,
     raft::RaftNode,
     sessions::hindrance,
     state::{ClusterState, Table},
 };
+use ancho_core::rpc;
 use ancho_frontend::service::Readiness;
 use ancho_planner::catalog::system::liveness;
 use ancho_proto::v1::{ProbeRequest, scheduler_client::SchedulerClient};
@@ -142,7 +142,7 @@ fn table(state: &ClusterState, table: &Table) -> Value {
     json!({
         "name": table.name.to_string(), "partitions": table.partitions.len(), "rows": table.rows(),
         "bytes": table.bytes(), "unassigned": unassigned, "version": table.version,
-        "protection": state.coverage(table, ancho_common::clock::now_ms()),
+        "protection": state.coverage(table, ancho_core::clock::now_ms()),
         "critical_zones": zones::critical(state, table),
     })
 }

@@ -1,15 +1,15 @@
 //! `ancho.upgrade_status` and `ancho.upgrade_finalize`: which cluster versions the nodes support, and raising the version.
 use std::fmt;
 
-use ancho_common::{
-    error::{Error, Result},
-    plan::session::plan_key,
-    release::{ClusterVersion, Release, VersionRange},
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, Liveness},
 };
+use ancho_core::{
+    error::{Error, Result},
+    release::{ClusterVersion, Release, VersionRange},
+};
+use ancho_exec::plan::session::plan_key;
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

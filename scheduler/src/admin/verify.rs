@@ -1,7 +1,7 @@
 //! `ancho partition verify`: all executors read what they hold again, and say what is damaged.
 use std::collections::BTreeMap;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use ancho_planner::catalog::table_name;
 use ancho_proto::v1::{VerifiedPartition, VerifyRequest};
 use futures::future::join_all;

@@ -1,5 +1,5 @@
 //! Tells from its scanned text how a statement is admitted.
-use ancho_common::sql_text::{Group, Text};
+use ancho_core::sql_text::{Group, Text};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Class {

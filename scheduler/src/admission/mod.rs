@@ -23,7 +23,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Condition, Error, Result},
     limits::memory::process_memory,
 };
@@ -70,7 +70,6 @@ pub(crate) fn describe_metrics() {
 
 /// The limits of one scheduler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct AdmissionOptions {
     /// General slots; 0 for no limit. A quarter as many, at least two, are reserved for short statements in addition.
     pub max_concurrent: usize,
@@ -79,7 +78,6 @@ pub struct AdmissionOptions {
     /// How long a statement may wait for a slot in all.
     pub queue_timeout: Duration,
     /// `max_concurrent` is only the least number of general slots: they grow with the executors' cores.
-    #[doc(hidden)]
     pub follows_cores: bool,
 }
 

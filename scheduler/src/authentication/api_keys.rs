@@ -1,5 +1,5 @@
 //! The form of API keys. They are random, so a fast hash protects them.
-use ancho_common::identity::Secret;
+use ancho_core::identity::Secret;
 use sha2::{Digest, Sha256};
 
 /// Lets the scheduler, and secret scanners, tell a key from other credentials.

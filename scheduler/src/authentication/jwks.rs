@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     tls::http_client_builder,
 };

@@ -1,11 +1,11 @@
 //! Verifies the JWTs of an identity provider.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::MAX_USER_NAME_BYTES;
+use ancho_core::{
     error::{Error, Result},
     identity::{Credential, Identity, JWT_PREFIX, Role},
 };
-use ancho_control::state::MAX_USER_NAME_BYTES;
 use jsonwebtoken::{Algorithm, Validation, errors::ErrorKind as JwtError};
 use serde_json::Value;
 

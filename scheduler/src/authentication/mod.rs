@@ -15,15 +15,15 @@ mod tokens;
 
 use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    state::{ApiKey, ClusterState, Command, UserChange},
+};
+use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
     identity::{ADMIN, Credential, Identity, Role, Secret},
     release::ClusterVersion,
-};
-use ancho_control::{
-    raft::{RaftNode, submit::propose},
-    state::{ApiKey, ClusterState, Command, UserChange},
 };
 use ancho_frontend::auth::{Authenticator, Credentials, Login, Rejection, SharedAuthenticator};
 use futures::future::BoxFuture;

@@ -1,7 +1,7 @@
 //! The settings of authentication.
 use std::{path::PathBuf, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     identity::Secret,
 };
@@ -13,7 +13,6 @@ const MAX_TOKEN_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// How clients authenticate. All schedulers of a cluster should have the same settings.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct AuthOptions {
     /// The password of the built-in user `admin`, who cannot log in without one.
     pub admin_password: Option<Secret>,
@@ -24,7 +23,6 @@ pub struct AuthOptions {
     /// Accepts the JWTs of an identity provider.
     pub jwt: Option<JwtOptions>,
     /// PostgreSQL clients log in with SCRAM, and new passwords get a verifier.
-    #[doc(hidden)]
     pub scram: bool,
 }
 

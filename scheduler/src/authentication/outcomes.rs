@@ -1,5 +1,5 @@
 //! Counts the checks of credentials for Prometheus.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use metrics::{counter, describe_counter};
 
 const CHECKS: &str = "ancho_authentications_total";

@@ -1,11 +1,11 @@
 //! Argon2id hashes of passwords, computed off the network threads in bounded memory.
 use std::collections::HashMap;
 
-use ancho_common::{
+use ancho_control::state::{MAX_USERS, User};
+use ancho_core::{
     error::{Error, Result},
     identity::Secret,
 };
-use ancho_control::state::{MAX_USERS, User};
 use ancho_frontend::auth::scram;
 use argon2::{Argon2, PasswordHash, PasswordHasher, PasswordVerifier};
 use parking_lot::Mutex;

@@ -1,12 +1,12 @@
 //! SCRAM logins of the PostgreSQL port. The front end runs the exchange; here are its verifiers, rate limit and audit.
 use std::net::SocketAddr;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, User};
+use ancho_core::{
     error::{Error, Result},
     identity::{ADMIN, Credential, Identity, Secret},
     release::ClusterVersion,
 };
-use ancho_control::state::{ClusterState, User};
 use ancho_frontend::auth::{Rejection, scram};
 use sha2::{Digest, Sha256};
 

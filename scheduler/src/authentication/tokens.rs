@@ -1,11 +1,11 @@
 //! Login tokens: claims with an HMAC-SHA256 signature, which every scheduler can check without keeping a session.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     error::{Error, Result},
     identity::{ADMIN, Credential, Identity, Secret},
 };
-use ancho_control::state::ClusterState;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, crypto};
 use serde::{Deserialize, Serialize};

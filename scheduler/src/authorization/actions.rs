@@ -1,8 +1,8 @@
 //! Who may run which admin action. An action without a rule is for admins.
 use std::collections::BTreeSet;
 
-use ancho_common::{error::Result, identity::Role};
 use ancho_control::state::TableName;
+use ancho_core::{error::Result, identity::Role};
 use ancho_planner::catalog::table_name;
 use datafusion::common::TableReference;
 use serde_json::Value;

@@ -3,11 +3,11 @@
 //! Its plan scans whole rows, so this is read off the syntax tree. In doubt, a name counts as a column.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_control::state::TableName;
+use ancho_core::{
     dialect::folded,
     walk::{Walk, walk_expressions},
 };
-use ancho_control::state::TableName;
 use datafusion::logical_expr::sqlparser::ast::{
     Assignment, AssignmentTarget, ConflictTarget, Expr, FromTable, FunctionArg, FunctionArgExpr, FunctionArguments,
     Ident, Insert, MergeInsertExpr, MergeInsertKind, ObjectName, ObjectNamePart, OnConflictAction, OnInsert,

@@ -1,7 +1,8 @@
 //! What clients declare for good: the locations in specs and table options, and who owns a new table or view.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_control::state::{Command, NewTable, ObjectChange, TableName};
+use ancho_core::{
     error::Result,
     identity::{ADMIN, Role},
     release::ClusterVersion,
@@ -9,7 +10,6 @@ use ancho_common::{
     spec::{ClusterSpec, settings::snapshot_location, source::Location},
     table_options::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, cold::names_store},
 };
-use ancho_control::state::{Command, NewTable, ObjectChange, TableName};
 use futures::FutureExt;
 
 use crate::{

@@ -18,11 +18,11 @@ mod writes;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{Access, ClusterState, Privilege, TableName};
+use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
     identity::Role,
 };
-use ancho_control::state::{Access, ClusterState, Privilege, TableName};
 use ancho_frontend::request::RequestContext;
 use ancho_planner::catalog::guard::{Guard, RowSecurityOff, WITHHELD_CAUSE};
 use datafusion::execution::SessionState;

@@ -1,11 +1,11 @@
 //! What each kind of statement needs. The matches have no wildcard, so a new kind does not compile without a rule.
 use std::collections::BTreeSet;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, CommentTarget, ObjectChange, Privilege, TableName, is_internal_schema};
+use ancho_core::{
     error::{Error, Result},
     identity::Role,
 };
-use ancho_control::state::{ClusterState, CommentTarget, ObjectChange, Privilege, TableName, is_internal_schema};
 use ancho_planner::catalog::{
     DEFAULT_SCHEMA, ROWS_SCHEMA, SYSTEM_SCHEMA, guard::role_for_system_table, object_name, system, table_name,
 };

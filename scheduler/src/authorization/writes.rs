@@ -1,8 +1,8 @@
 //! The row policies that restrict a statement's write.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
 use ancho_control::state::{ClusterState, Table};
+use ancho_core::error::{Error, Result};
 use ancho_planner::{
     attempt::Attempt, catalog::policies::WriteRules, distribute::topology::Topology, options::PlanOptions,
 };

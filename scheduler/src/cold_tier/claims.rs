@@ -4,14 +4,14 @@
 //! deletes no object while there is any other.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_control::{raft::RaftNode, state::ColdClaim};
+use ancho_core::{
     cold_tier::claims_folder,
     error::{Error, ErrorKind, Result},
     ids::TableId,
     node_calls::{decode, encode},
     snapshot::SnapshotStore,
 };
-use ancho_control::{raft::RaftNode, state::ColdClaim};
 use uuid::Uuid;
 
 /// A claim is renewed at least this often, whatever the table's interval.

@@ -14,19 +14,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
-    cold_tier::{ColdSettings, parse_key},
-    duty::{Wakeups, catch_panic},
-    error::Result,
-    ids::TableId,
-    plan::channels::Channels,
-    release::ClusterVersion,
-    snapshot::{SnapshotStore, store::Listed},
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::Command,
 };
+use ancho_core::{
+    cold_tier::{ColdSettings, parse_key},
+    duty::{Wakeups, catch_panic},
+    error::Result,
+    ids::TableId,
+    release::ClusterVersion,
+    snapshot::{SnapshotStore, store::Listed},
+};
+use ancho_exec::plan::channels::Channels;
 use futures::{StreamExt, TryStreamExt, future::ready};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;

@@ -1,13 +1,13 @@
 //! Tries the store of a cold tier before a table gets it, so that a wrong bucket, endpoint or key fails the statement.
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
     cold_tier::{ColdLocation, ColdSettings, PROBES_FOLDER},
     error::{Error, ErrorKind, Result},
     snapshot::SnapshotStore,
     table_options::TableOptions,
 };
-use ancho_control::state::{ClusterState, Table};
 use bytes::Bytes;
 use tokio::time::timeout;
 use uuid::Uuid;

@@ -1,19 +1,19 @@
 //! Where a sweep gets the state and the executors' answers.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
-    cold_tier::{ColdUsage, USAGE_CALL},
-    error::{Error, Result},
-    ids::PartitionId,
-    node_calls::{self, decode, encode},
-    plan::channels::Channels,
-    snapshot::RELEASE_FILES_CALL,
-};
 use ancho_control::{
     collector::ClusterView,
     raft::RaftNode,
     state::{ClusterState, Executor},
 };
+use ancho_core::{
+    cold_tier::{ColdUsage, USAGE_CALL},
+    error::{Error, Result},
+    ids::PartitionId,
+    node_calls::{self, decode, encode},
+    snapshot::RELEASE_FILES_CALL,
+};
+use ancho_exec::plan::channels::Channels;
 use ancho_macros::async_trait;
 
 /// How long an executor may take to answer. Far less than it keeps a partition that it has handed over.

@@ -5,16 +5,16 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Executor, Liveness, Move, MovePhase, SnapshotLease,
+    testing::{id, new_table},
+};
+use ancho_core::{
     cold_tier::ColdUsage,
     error::{Error, Result},
     ids::{PartitionId, TableId},
     release::ClusterVersion,
     snapshot::{SnapshotStore, names, store::Listed},
-};
-use ancho_control::state::{
-    ClusterState, Executor, Liveness, Move, MovePhase, SnapshotLease,
-    testing::{id, new_table},
 };
 use ancho_macros::async_trait;
 use futures::{FutureExt, StreamExt, stream};

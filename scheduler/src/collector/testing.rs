@@ -1,13 +1,13 @@
 //! A cluster that answers as it is told, and a store that records its requests and fails one of them.
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Command, Executor, testing::Cluster};
+use ancho_core::{
     cold_tier::ColdUsage,
     error::{Error, Result},
     release::ClusterVersion,
     snapshot::SnapshotStore,
 };
-use ancho_control::state::{ClusterState, Command, Executor, testing::Cluster};
 use ancho_macros::async_trait;
 use futures::{StreamExt, stream, stream::BoxStream};
 use object_store::{

@@ -1,5 +1,5 @@
 //! Checks the filters of a dataset's maintained aggregates before its table gets them.
-use ancho_common::{error::Result, spec::DatasetSpec, table_options::aggregates::MAINTAINED_AGGREGATES};
+use ancho_core::{error::Result, spec::DatasetSpec, table_options::aggregates::MAINTAINED_AGGREGATES};
 use ancho_planner::{catalog::aggregates::check_filters, options::PlanOptions};
 use arrow::datatypes::SchemaRef;
 

@@ -1,15 +1,15 @@
 //! Changes the columns of a dataset's table in place, together with its position.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{Command, PositionUpdate, Table, streams::StreamChange},
+};
+use ancho_core::{
     alter::ColumnChange,
     error::{Error, Result},
     ids::WriteId,
     partition::Partitioner,
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{Command, PositionUpdate, Table, streams::StreamChange},
 };
 
 use crate::context::StatementContext;

@@ -3,7 +3,13 @@
 //! Of several rows with one key and time the last in the source counts, by file name and then by position in the file.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_connectors::{
+    file::{first_misfit, why_no_time},
+    filters::{Position, TimeColumn},
+    remote,
+};
+use ancho_control::state::Table;
+use ancho_core::{
     convert::type_name,
     duration,
     error::{Error, Result},
@@ -11,12 +17,6 @@ use ancho_common::{
     storable::is_time_type,
     tree::Tree,
 };
-use ancho_connectors::{
-    file::{first_misfit, why_no_time},
-    filters::{Position, TimeColumn},
-    remote,
-};
-use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
 use ancho_sql::logical::set_ops;
 use arrow::datatypes::{DataType, Schema};

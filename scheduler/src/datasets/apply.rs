@@ -6,17 +6,17 @@ mod document;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{ClusterState, Command, Dataset, NewTable, ObjectChange, Table, TableName, alter::adjusted},
+};
+use ancho_core::{
     alter::visible,
     clock::now_ms,
     durability::{self, DURABILITY, Durability},
     error::{Error, Result},
     ids::TableId,
     spec::{DatasetSpec, settings::IN_MEMORY},
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{ClusterState, Command, Dataset, NewTable, ObjectChange, Table, TableName, alter::adjusted},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::definition::new_table;

@@ -5,12 +5,13 @@
 //! has not arrived yet is noticed, and nothing behind it is applied; and what comes again from before that position is a repetition.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     error::{Error, Result},
-    plan::{changes::NEW_COLUMN, row_ids},
+    row_ids,
     spec::DatasetSpec,
 };
-use ancho_control::state::Table;
+use ancho_exec::plan::changes::NEW_COLUMN;
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
 use arrow::{
     array::AsArray,

@@ -1,16 +1,16 @@
 //! What a table remembers of its last load, as its source position.
 //!
 //! It is stored after the commit of the rows. If that fails, the next append reads the source again and finds nothing new.
-use ancho_common::{
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    state::{ClusterState, Command, PositionUpdate, RefreshReport, Table},
+};
+use ancho_core::{
     duration,
     error::{Error, Result},
     ids::TableId,
     release::ClusterVersion,
     spec::DatasetSpec,
-};
-use ancho_control::{
-    raft::{RaftNode, submit::propose},
-    state::{ClusterState, Command, PositionUpdate, RefreshReport, Table},
 };
 use ancho_planner::catalog::changes::TableVersion;
 use chrono::{DateTime, Utc};

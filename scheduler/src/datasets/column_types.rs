@@ -1,14 +1,14 @@
 //! The column types that a dataset declares, resolved as `CREATE TABLE` resolves them, and those that it stores.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     error::Result,
     source::{Location, remote::mapping},
     spec::{DatasetSpec, SourceSpec},
     storable::INTERVAL,
     text_types::{MarkedType, TextType},
 };
-use ancho_control::state::ClusterState;
 use ancho_planner::{catalog::definition::dataset_schema, options::PlanOptions};
 use ancho_sources::declared;
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
@@ -73,8 +73,7 @@ pub(super) fn stored(spec: &DatasetSpec, source: &Schema) -> Result<SchemaRef> {
     if spec.is_topic() {
         return with_marks(&source, params);
     }
-    if !mapping::has_native_types(remote) && remote.kind() != ancho_common::source::remote::kind::RemoteKind::FlightSql
-    {
+    if !mapping::has_native_types(remote) && remote.kind() != ancho_core::source::remote::kind::RemoteKind::FlightSql {
         return dataset_schema(&source, params);
     }
     let mut fields: Vec<FieldRef> = Vec::new();

@@ -1,7 +1,9 @@
 //! How the columns of a source arrive: the mapping that a dataset keeps, and the warnings of `apply`.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_connectors::file::{Listing, with_unsupported_types};
+use ancho_control::state::{ClusterState, TableName};
+use ancho_core::{
     convert::type_name,
     error::{Error, Result},
     release::ClusterVersion,
@@ -18,11 +20,7 @@ use ancho_common::{
     storable,
     table_options::UnsupportedTypeAction,
 };
-use ancho_connectors::{
-    Columns,
-    file::{Listing, with_unsupported_types},
-};
-use ancho_control::state::{ClusterState, TableName};
+use ancho_files::Columns;
 use ancho_planner::catalog::definition::with_storable_types;
 use ancho_sources::{comparison::Difference, table::SourceTableRef};
 use arrow::datatypes::{Schema, SchemaRef};

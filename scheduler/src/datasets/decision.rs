@@ -1,9 +1,9 @@
 //! What applying or refreshing a dataset does to its table. No I/O.
-use ancho_common::{
+use ancho_control::state::{Dataset, Table, fixed_difference};
+use ancho_core::{
     error::{Error, Result},
     spec::{DISABLED_MODE, DatasetSpec, ReadyState},
 };
-use ancho_control::state::{Dataset, Table, fixed_difference};
 use arrow::datatypes::SchemaRef;
 
 use super::{append, cdc, source::mismatch, widening};

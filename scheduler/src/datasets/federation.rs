@@ -1,19 +1,20 @@
 //! The sources of datasets as queries read them: without acceleration, before the first load and on zero results.
 use std::sync::Arc;
 
-use ancho_common::{
-    error::{Error, Result},
-    plan::source_scan::source_error,
-    source::remote::kind::RemoteKind,
-    spec::{DatasetSpec, LAST_MODIFIED},
-    table_options::UnsupportedTypeAction,
-};
 use ancho_connectors::{
-    Columns, connector_for,
+    connector_for,
     file::{with_last_modified, with_unsupported_types},
     filters, remote,
 };
 use ancho_control::state::Table;
+use ancho_core::{
+    error::{Error, Result},
+    source::remote::kind::RemoteKind,
+    spec::{DatasetSpec, LAST_MODIFIED},
+    table_options::UnsupportedTypeAction,
+};
+use ancho_exec::plan::source_scan::source_error;
+use ancho_files::Columns;
 use ancho_planner::catalog::{definition::with_storable_types, federation::DatasetSources};
 use ancho_sources::http::Api;
 use arrow::datatypes::Schema;

@@ -1,12 +1,12 @@
 //! The secondary indexes that a dataset takes from its source when it declares none. They are read when its table is created.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_control::state::{NewTable, Table};
+use ancho_core::{
     spec::DatasetSpec,
     storable::{MAX_INDEX_COLUMNS, is_index_type},
     table_options::{INDEXES, index_list, parse_indexes},
 };
-use ancho_control::state::{NewTable, Table};
 use ancho_sources::table::SourceTableRef;
 use arrow::datatypes::Schema;
 

@@ -1,14 +1,14 @@
 //! One load of a dataset: a single commit that replaces its rows or adds the new ones, and what follows that commit.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_connectors::file::failure_reason;
+use ancho_control::state::{ClusterState, Dataset, Table};
+use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     spec::{DatasetSpec, settings::keeps_repeats},
     table_options::TableOptions,
 };
-use ancho_connectors::file::failure_reason;
-use ancho_control::state::{ClusterState, Dataset, Table};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use parking_lot::Mutex;

@@ -1,6 +1,6 @@
 //! The warning of `apply` for writes that only the stored rows have, if it discards them or a refresh will. No I/O.
-use ancho_common::spec::{DatasetSpec, Writes};
 use ancho_control::state::{Partition, Table};
+use ancho_core::spec::{DatasetSpec, Writes};
 
 use super::decision::{Change, is_disabled, stores_rows};
 

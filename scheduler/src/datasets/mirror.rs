@@ -5,7 +5,11 @@
 //! the rows that it has. What waits for its first snapshot is no table yet, so that nobody takes it for an empty one.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{Awaited, ClusterState, Command, Dataset, Table, TableName},
+};
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::TableId,
     partition::PartitionSpec,
@@ -15,10 +19,6 @@ use ancho_common::{
         reader::{self, Choice},
     },
     spec::DatasetSpec,
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{Awaited, ClusterState, Command, Dataset, Table, TableName},
 };
 use ancho_frontend::caller::Caller;
 use futures::future::BoxFuture;

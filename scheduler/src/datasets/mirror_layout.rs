@@ -1,5 +1,6 @@
 //! The table of a mirror: what it takes from the snapshot, and whether it copies the snapshot's files. No I/O.
-use ancho_common::{
+use ancho_control::state::{Dataset, NewTable, Table, TableName};
+use ancho_core::{
     durability::{DURABILITY, REPLICAS},
     error::Result,
     partition::PartitionSpec,
@@ -8,7 +9,6 @@ use ancho_common::{
     spec::DatasetSpec,
     table_options::{COPIES_FILES, TableOptions, cold::is_of_cold_tier},
 };
-use ancho_control::state::{Dataset, NewTable, Table, TableName};
 use arrow::datatypes::SchemaRef;
 
 use super::apply::{is_made_for, table_of};
@@ -85,7 +85,7 @@ fn wants_same_files(spec: &DatasetSpec, set: &SnapshotSet, layout: &PartitionSpe
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::{
+    use ancho_core::{
         partition::auto::{AutoLayout, SpreadBy},
         snapshot::{ENGINE, FORMAT},
         spec::ClusterSpec,

@@ -2,7 +2,8 @@
 //! show: at their interval, and when an S3 event names their head.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::{raft::RaftNode, state::TableName};
+use ancho_core::{
     compute::Compute,
     duty::{Wakeups, fail_on_panic},
     error::{Error, Result},
@@ -11,7 +12,6 @@ use ancho_common::{
         store::{Look as Found, ObjectVersion},
     },
 };
-use ancho_control::{raft::RaftNode, state::TableName};
 use futures::{StreamExt, stream::FuturesUnordered};
 use tokio::time::{Duration, Instant};
 

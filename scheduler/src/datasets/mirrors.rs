@@ -4,12 +4,12 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, TableName};
+use ancho_core::{
     snapshot::{SnapshotLocation, events::S3Object, names, store::ObjectVersion},
     source::S3Options,
     spec::DatasetSpec,
 };
-use ancho_control::state::{ClusterState, TableName};
 use tokio::time::Instant;
 
 /// The first pause after a failure; it doubles, and is never longer than the dataset's own.
@@ -141,8 +141,8 @@ impl Mirrors {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::{ids::RequestId, spec::ClusterSpec};
     use ancho_control::state::{Awaited, Command, Request};
+    use ancho_core::{ids::RequestId, spec::ClusterSpec};
 
     use super::*;
 
@@ -188,7 +188,7 @@ mod tests {
     #[tokio::test]
     async fn only_a_poll_that_loaded_the_head_keeps_its_tag() {
         let memory = std::sync::Arc::new(object_store::memory::InMemory::new());
-        let store = ancho_common::snapshot::SnapshotStore::bucket(memory, "p".into(), "memory".into());
+        let store = ancho_core::snapshot::SnapshotStore::bucket(memory, "p".into(), "memory".into());
         store.write("head", "x".into()).await.unwrap();
         let tag = store.read_versioned("head").await.unwrap().map(|(_, tag)| tag);
         let (mut state, mut mirrors, mut now) = (ClusterState::default(), Mirrors::default(), Instant::now());

@@ -53,12 +53,12 @@ mod survey;
 pub(crate) mod topics;
 mod widening;
 
-use ancho_common::error::{Error, ErrorKind, Result};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     sessions::unserved,
     state::{ClusterState, Command, Table, TableName},
 };
+use ancho_core::error::{Error, ErrorKind, Result};
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 //! An event only brings the next check of a mirror forward. One that is lost, repeated or late changes no result.
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     object_stores::Queue,
     snapshot::events::{S3Object, changed_objects},

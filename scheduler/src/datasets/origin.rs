@@ -1,6 +1,6 @@
 //! The state of a source at one moment, found without reading its data.
-use ancho_common::{error::Result, source::remote::kind::RemoteKind, spec::DatasetSpec};
 use ancho_connectors::file::Listing;
+use ancho_core::{error::Result, source::remote::kind::RemoteKind, spec::DatasetSpec};
 use ancho_sources::table::{ScanRequest, SourceTableRef};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};

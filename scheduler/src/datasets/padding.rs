@@ -6,14 +6,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     error::{Condition, Error},
     expressions::{compares, try_changed},
     ids::TableId,
     source::remote::{Remote, kind::RemoteKind, postgres::trims_char},
     tree::{PlanTree, Tree},
 };
-use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, options::PlanOptions, refusal::PlanResult};
 use ancho_sources::comparison::Difference;
 use datafusion::{

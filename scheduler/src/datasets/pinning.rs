@@ -1,6 +1,10 @@
 //! A dataset whose snapshot is pinned shows that one, while it goes on being refreshed and published. The snapshot's rows are a
 //! second table, a mirror of the dataset's own location, which queries read in its place.
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{Command, TableName, locations::location_of, lookup::existing},
+};
+use ancho_core::{
     durability::REPLICAS,
     error::{Error, Result},
     snapshot::{
@@ -8,10 +12,6 @@ use ancho_common::{
         policy::{ON_FAILURE, OnFailure},
     },
     spec::{AccelerationSpec, DatasetSpec},
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{Command, TableName, locations::location_of, lookup::existing},
 };
 use futures::FutureExt;
 use uuid::Uuid;

@@ -1,6 +1,6 @@
 //! Moves the load of a dataset to the low-priority threads of refreshes.
-use ancho_common::{compute::refresh, duty::fail_on_panic, error::Result, spec::DatasetSpec, trace::Span};
 use ancho_control::raft::submit::in_current_refresh;
+use ancho_core::{compute::refresh, duty::fail_on_panic, error::Result, spec::DatasetSpec, trace::Span};
 use futures::future::BoxFuture;
 
 /// Runs `work` there, unless the dataset has `dedicated_thread_pool: disabled`. Dropping the future ends it.

@@ -2,15 +2,15 @@
 //! source again. Queries wait meanwhile.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
-    compute::Compute,
-    duty::{Wakeups, fail_on_panic},
-    ids::TableId,
-};
 use ancho_control::{
     placement::is_lost,
     sessions::absence::Absence,
     state::{Executor, Table},
+};
+use ancho_core::{
+    compute::Compute,
+    duty::{Wakeups, fail_on_panic},
+    ids::TableId,
 };
 use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::time::{Instant, sleep};

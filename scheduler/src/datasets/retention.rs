@@ -4,17 +4,18 @@
 //! It is a write like any `DELETE`. A file that has no row left goes with its deletion vectors when garbage is collected.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_connectors::filters;
+use ancho_control::state::Table;
+use ancho_core::{
     clock::now_ms,
     compute::Compute,
     duty::{Wakeups, fail_on_panic},
     error::{Error, Result},
     ids::TableId,
-    plan::{changes::WriteForm, row_ids},
+    row_ids,
     spec::{DatasetSpec, refresh::RefreshOptions},
 };
-use ancho_connectors::filters;
-use ancho_control::state::Table;
+use ancho_exec::plan::changes::WriteForm;
 use ancho_frontend::caller::Caller;
 use ancho_planner::{catalog::table::AnchoTable, options::PlanOptions};
 use arrow::datatypes::Schema;

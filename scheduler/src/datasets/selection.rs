@@ -1,17 +1,17 @@
 //! The rows of a source that a load takes: those that pass `refresh_sql` and the time bounds, and that retention keeps.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_connectors::filters::{self, Position, TimeColumn};
+use ancho_control::state::Table;
+use ancho_core::{
     error::Result,
     spec::{
         DatasetSpec, LAST_MODIFIED,
         refresh::RefreshOptions,
         settings::{TIME_COLUMN, keeps_repeats},
     },
-    workarounds::functions::row_number,
 };
-use ancho_connectors::filters::{self, Position, TimeColumn};
-use ancho_control::state::Table;
+use ancho_semantics::workarounds::functions::row_number;
 use arrow::datatypes::Schema;
 use chrono::{DateTime, Utc};
 use datafusion::{

@@ -4,18 +4,18 @@ mod files;
 
 use std::sync::Arc;
 
-use ancho_common::{
-    alter::check_visible_names,
-    error::{Error, Result},
-    plan::file_scan::FileScanExec,
-    spec::{DatasetSpec, LAST_MODIFIED},
-};
 use ancho_connectors::{
     file::{notes, with_last_modified},
     filters::Predicate,
     remote,
 };
 use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_core::{
+    alter::check_visible_names,
+    error::{Error, Result},
+    spec::{DatasetSpec, LAST_MODIFIED},
+};
+use ancho_exec::plan::file_scan::FileScanExec;
 use ancho_planner::{attempt::Attempt, catalog::loads::LoadProgress, options::PlanOptions};
 use ancho_sources::table::SourceTableRef;
 use arrow::datatypes::{Schema, SchemaRef};

@@ -1,7 +1,8 @@
 //! What an append has received for a table with a key, found before its rows are compared with the stored ones.
-use ancho_common::{error::Error, exact::sum::checked_sum, workarounds::functions::rank};
 use ancho_connectors::filters::TimeColumn;
+use ancho_core::error::Error;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
+use ancho_semantics::{exact::sum::checked_sum, workarounds::functions::rank};
 use arrow::{array::RecordBatch, datatypes::DataType};
 use datafusion::{
     common::{JoinType, ScalarValue},

@@ -1,7 +1,8 @@
 //! Gives a `numeric` without a precision 76 digits when its values need them. The stored definition records that.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, TableName, check_layout};
+use ancho_core::{
     alter::ColumnChange,
     error::{ErrorKind, Result},
     source::{
@@ -10,7 +11,6 @@ use ancho_common::{
     },
     spec::{DatasetSpec, settings::keeps_repeats},
 };
-use ancho_control::state::{ClusterState, Table, TableName, check_layout};
 use ancho_sources::table::OutgrownColumn;
 use arrow::datatypes::{DataType, Field, Schema};
 

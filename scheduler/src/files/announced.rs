@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     object_stores::open_store,
     spec::source::{Location, SourceSpec},

@@ -1,5 +1,5 @@
 //! The options that only the `read_*` functions have: they say which columns a call returns.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     spec::source::{FileFormat, SourceSpec, data_format::Format},
     text_types::MarkedType,

@@ -1,15 +1,15 @@
 //! Column types that are declared as SQL, resolved as `CREATE TABLE` resolves them.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     dialect::with_dialect,
     error::{Error, Result},
-    functions::json,
     release::ClusterVersion,
     storable,
     text_types::{MarkedType, TextType},
 };
 use ancho_planner::catalog::definition::stored_type;
+use ancho_semantics::functions::json;
 use ancho_sql::{ast::versions, passes::check_decimals};
 use arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
 use datafusion::{

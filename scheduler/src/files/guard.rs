@@ -4,14 +4,15 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_connectors::{connector_for, file::Listing};
+use ancho_control::raft::RaftNode;
+use ancho_core::{
     error::{Error, Result},
     identity::Role,
     release::ClusterVersion,
     spec::source::{Location, SourceSpec},
 };
-use ancho_connectors::{Columns, connector_for, file::Listing};
-use ancho_control::raft::RaftNode;
+use ancho_files::Columns;
 use ancho_frontend::request::RequestContext;
 use datafusion::{catalog::TableProvider, execution::SessionState};
 

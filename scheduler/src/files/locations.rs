@@ -12,7 +12,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     spec::source::Location,
 };

@@ -7,11 +7,11 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_control::{raft::RaftNode, state::locks::LockChange};
+use ancho_core::{
     duty::Wakeups,
     error::{Error, Refinement},
 };
-use ancho_control::{raft::RaftNode, state::locks::LockChange};
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 

@@ -12,16 +12,16 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
-    error::{Condition, Error, ErrorKind, Refinement, Result},
-    limits::too_large,
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose_any},
     state::{
         AddedCommand, AddedOutcome, AnyOutcome, ClusterState,
         locks::{Lock, LockChange, LockMode, LockOutcome, LockRequest, LockTarget, MAX_LOCKS},
     },
+};
+use ancho_core::{
+    error::{Condition, Error, ErrorKind, Refinement, Result},
+    limits::too_large,
 };
 use ancho_frontend::session::Session;
 use parking_lot::Mutex;

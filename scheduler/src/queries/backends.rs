@@ -1,7 +1,7 @@
 //! The sessions of all schedulers as PostgreSQL's backends: listed in `pg_stat_activity`, and stopped by process ID.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     node_calls::{NodeCalls, decode, encode},
 };

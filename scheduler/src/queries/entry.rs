@@ -9,14 +9,14 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     compute::account::Usage,
     error::{Error, ErrorKind, Result},
-    plan::profile::{OperatorCondition, PlanProfile, Profile, TaskProfile, combined},
     sql_text::Text,
     usage::StatementTotals,
 };
+use ancho_exec::plan::profile::{OperatorCondition, PlanProfile, Profile, TaskProfile, combined};
 use ancho_frontend::{
     caller::{AdmissionSlot, Aside},
     request::{Principal, RequestContext},
@@ -477,7 +477,7 @@ fn shortened(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::plan::running::RunningQueries;
+    use ancho_exec::plan::running::RunningQueries;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Connects this scheduler's front ends with the others, for asynchronous queries and PostgreSQL's cancel requests.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{error::Result, node_calls::NodeCalls};
+use ancho_core::{error::Result, node_calls::NodeCalls};
 use ancho_frontend::{
     http::{QueryPeers, SharedPeers, answer_peer},
     jobs::Jobs,

@@ -17,14 +17,14 @@ mod table;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::raft::RaftNode;
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     limits::memory::process_memory,
     node_calls::{NodeCalls, decode, encode},
-    plan::{channels::Channels, profile::Profile, running::RunningQuery},
     usage,
 };
-use ancho_control::raft::RaftNode;
+use ancho_exec::plan::{channels::Channels, profile::Profile, running::RunningQuery};
 use ancho_frontend::request::{Principal, RequestContext};
 use ancho_planner::catalog::{
     activity::{Activity, ActivityRows},

@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind},
-    plan::{channels::Channels, profile::Profile},
     usage::StatementTotals,
 };
+use ancho_exec::plan::{channels::Channels, profile::Profile};
 use ancho_frontend::request::RequestContext;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -233,7 +233,7 @@ impl Registry {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::identity::{Identity, Role};
+    use ancho_core::identity::{Identity, Role};
     use ancho_frontend::request::Principal;
 
     use super::*;

@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Refinement},
 };
@@ -238,7 +238,7 @@ impl Sessions {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::identity::{Credential, Identity};
+    use ancho_core::identity::{Credential, Identity};
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Totals of the statements that differ only in their literals.
 use std::collections::HashMap;
 
-use ancho_common::sql_text::{Group, Kind, Token, Verb, significant};
+use ancho_core::sql_text::{Group, Kind, Token, Verb, significant};
 use ancho_sql::redact::{cut_before_secrets, redacted};
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
 //! The spans of a statement: the one of its log lines, and the exported one, which follows OpenTelemetry's conventions for databases.
-use ancho_common::{error::Error, sql_text::Verb, trace::Span};
+use ancho_core::{error::Error, sql_text::Verb, trace::Span};
 use ancho_frontend::request::RequestContext;
 
 use super::entry::Entry;

@@ -1,7 +1,7 @@
 //! What the registry knows, as the rows of system tables.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use ancho_planner::catalog::{activity::Activity, queries::schema};
 use arrow::array::{ArrayRef, Float64Array, RecordBatch, StringArray, TimestampMillisecondArray, UInt64Array};
 

@@ -1,16 +1,16 @@
 //! Reads from the primaries which rows differ between two versions of a table.
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::{
-    error::{Error, Result},
-    ids::PartitionId,
-    node_calls::{call, encode},
-    plan::row_changes::{CHANGES_CALL, ChangedRows, ChangesRequest, FREEZE_CALL},
-};
 use ancho_control::{
     sessions::unserved,
     state::{ClusterState, Table},
 };
+use ancho_core::{
+    error::{Error, Result},
+    ids::PartitionId,
+    node_calls::{call, encode},
+};
+use ancho_exec::plan::row_changes::{CHANGES_CALL, ChangedRows, ChangesRequest, FREEZE_CALL};
 use futures::{
     StreamExt,
     future::join_all,

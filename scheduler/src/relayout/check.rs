@@ -1,11 +1,11 @@
 //! Whether a table can be given a layout. Pure.
-use ancho_common::{
+use ancho_control::state::{ClusterState, NewPartition, NewTable, Table};
+use ancho_core::{
     error::{Error, Result},
     partition::{PartitionSpec, limit::check_new_partitions},
     release::ClusterVersion,
     table_options::{TableOptions, cold::is_of_cold_tier},
 };
-use ancho_control::state::{ClusterState, NewPartition, NewTable, Table};
 use ancho_planner::catalog::disks::DiskReport;
 
 /// The partitions of a layout that are known beforehand.

@@ -8,15 +8,15 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Outcome, SnapshotPart, Table,
+    relayout::{MAX_HOLD, Relayout, RelayoutChange, RelayoutPhase, RelayoutStep},
+};
+use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
     table_options::TableOptions,
-};
-use ancho_control::state::{
-    ClusterState, Outcome, SnapshotPart, Table,
-    relayout::{MAX_HOLD, Relayout, RelayoutChange, RelayoutPhase, RelayoutStep},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{

@@ -12,20 +12,20 @@ mod search;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
-    clock::now_ms,
-    compute::Compute,
-    duty::{Wakeups, fail_on_panic},
-    error::{Error, ErrorKind, Result},
-    ids::TableId,
-    partition::PartitionSpec,
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{
         ClusterState, Command, Outcome, Table,
         relayout::{Relayout, RelayoutChange, RelayoutPhase},
     },
+};
+use ancho_core::{
+    clock::now_ms,
+    compute::Compute,
+    duty::{Wakeups, fail_on_panic},
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
+    partition::PartitionSpec,
 };
 use futures::FutureExt;
 use tokio::time::Instant;

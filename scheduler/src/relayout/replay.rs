@@ -2,11 +2,11 @@
 //! nothing special.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     error::{Error, Result},
     ids::TableId,
 };
-use ancho_control::state::Table;
 use ancho_frontend::split::encoded_bytes;
 use arrow::{
     array::RecordBatch,

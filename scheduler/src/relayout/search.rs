@@ -4,8 +4,8 @@ use std::{
     collections::{HashMap, HashSet},
 };
 
-use ancho_common::{error::Result, storable::is_key_type, table_options::parse_indexes};
 use ancho_control::state::Table;
+use ancho_core::{error::Result, storable::is_key_type, table_options::parse_indexes};
 use arrow::{
     array::{Array, ArrayRef, RecordBatch, UInt64Array},
     compute::take_record_batch,

@@ -1,5 +1,5 @@
 //! What leaves the service: denials and changes go into the audit log, and errors quote no secret.
-use ancho_common::error::{ErrorKind, Result};
+use ancho_core::error::{ErrorKind, Result};
 use ancho_sql::redact::{redacted, redacted_error};
 use serde_json::Value;
 
@@ -62,7 +62,7 @@ impl StatementContext {
                 }
                 _ => name.to_owned(),
             };
-            self.record("admin_action", &ancho_common::redact::urls_in(object), &outcome);
+            self.record("admin_action", &ancho_core::redact::urls_in(object), &outcome);
         }
         outcome
     }

@@ -1,7 +1,7 @@
 //! The columns that `COPY` takes from a client, or gives to it.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     alter::visible,
     error::{Error, Result},
 };

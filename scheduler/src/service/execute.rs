@@ -3,7 +3,7 @@
 //! The first three steps stay on the network threads, so they are served however busy the compute threads are.
 use std::{future::poll_fn, pin::pin, sync::Arc, time::Instant};
 
-use ancho_common::{
+use ancho_core::{
     compute::{Compute, task},
     error::{Error, ErrorKind, Result},
 };

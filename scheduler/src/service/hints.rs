@@ -1,6 +1,6 @@
 //! Adds a table of nearly that name to the error about a missing one.
-use ancho_common::error::{Error, ErrorKind, is_misspelling};
 use ancho_control::state::is_temporary_schema;
+use ancho_core::error::{Error, ErrorKind, is_misspelling};
 use ancho_planner::catalog::{DEFAULT_SCHEMA, INFORMATION_SCHEMA, SYSTEM_SCHEMA};
 use datafusion::common::utils::quote_identifier;
 

@@ -1,8 +1,8 @@
 //! The schemas and tables that clients can list.
 use std::sync::Arc;
 
-use ancho_common::error::Result;
 use ancho_control::state::{Access, Comments, TableName};
+use ancho_core::error::Result;
 use ancho_frontend::service::{CatalogListing, TableInfo, TableType};
 use ancho_planner::catalog::{
     CATALOG, INFORMATION_SCHEMA, SYSTEM_SCHEMA,
@@ -27,7 +27,7 @@ impl StatementContext {
         };
         let mut tables = Vec::new();
         for table in state.listed().filter(|t| state.has_schema(&t.name.schema) && scope.sees(&t.name.schema)) {
-            let columns = with_remarks(&ancho_common::alter::visible(&table.schema.0), state.comments(table));
+            let columns = with_remarks(&ancho_core::alter::visible(&table.schema.0), state.comments(table));
             let listed = view(&table.name.schema, &table.name.table, columns);
             tables.push(TableInfo { table_type: TableType::Table, primary_key: table.primary_key.clone(), ..listed });
         }

@@ -18,7 +18,7 @@ mod workload;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     compute::Compute,
     error::{Error, Result},
     source::remote::cdc::Push,

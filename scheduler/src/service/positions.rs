@@ -1,5 +1,5 @@
 //! Positions of the errors that do not come from the binder alone.
-use ancho_common::{
+use ancho_core::{
     dialect::SqlDialect,
     error::{Condition, Culprit, Error, ErrorKind, Refinement, Result},
     sql_text::{Kind, Text, Verb, position_of, significant, skip_comments},

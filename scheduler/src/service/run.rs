@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
     ids::new_statement_id,
     recorder::Handles,

@@ -1,9 +1,9 @@
 //! The ordinary path: a statement is parsed, authorized and run, and its outcome is audited.
-use ancho_common::{
+use ancho_control::raft::submit::in_statement;
+use ancho_core::{
     error::{Error, Refinement, Result},
     sql_text::{Group, Text, Verb},
 };
-use ancho_control::raft::submit::in_statement;
 use ancho_frontend::{
     caller::Caller,
     service::{Ingest, Operation, Outcome, WhereThere},

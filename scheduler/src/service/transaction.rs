@@ -1,7 +1,7 @@
 //! Transactions: their statements come one after the other, one that fails aborts them, and only their user has access.
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     sql_text::{Text, Verb},
 };

@@ -16,13 +16,13 @@ mod values;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, locks::LockMode};
+use ancho_core::{
     compute::Compute,
     error::Result,
     recorder::Handles,
     sql_text::{Shape, Text, Verb, after_word},
 };
-use ancho_control::state::{ClusterState, locks::LockMode};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,

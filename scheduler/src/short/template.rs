@@ -1,8 +1,8 @@
 //! What the templates of look-ups and of changes by key have in common.
 use std::{ops::Range, sync::Arc};
 
-use ancho_common::{error::Result, sql_text::Shape};
 use ancho_control::state::ClusterState;
+use ancho_core::{error::Result, sql_text::Shape};
 use ancho_frontend::request::RequestContext;
 use arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::LogicalPlan;

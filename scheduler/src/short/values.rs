@@ -1,5 +1,5 @@
 //! The values that a statement gives the parameters of its template.
-use ancho_common::sql_text::{List, Shape};
+use ancho_core::sql_text::{List, Shape};
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch},
     compute::cast,

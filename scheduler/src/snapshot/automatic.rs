@@ -1,10 +1,10 @@
 //! Snapshots that are made unasked, by the leader.
-use ancho_common::{
+use ancho_control::raft::{RaftNode, submit::propose};
+use ancho_core::{
     duty::{Wakeups, fail_on_panic},
     error::Error,
     ids::TableId,
 };
-use ancho_control::raft::{RaftNode, submit::propose};
 use futures::{StreamExt, stream::FuturesUnordered};
 use tokio::{
     task::JoinHandle,

@@ -9,19 +9,19 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
-    duty::fail_on_panic,
-    error::Result,
-    ids::{PartitionId, TableId},
-    node_calls::{self, decode, encode},
-    plan::channels::Channels,
-    release::ClusterVersion,
-    snapshot::journal_calls::{DUE_CALL, DuePartitions, JournalPart, JournaledTables, Purpose},
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose_any},
     state::{AddedCommand, Checkpoint, ClusterState, JournalEntry, NewCheckpoint},
 };
+use ancho_core::{
+    duty::fail_on_panic,
+    error::Result,
+    ids::{PartitionId, TableId},
+    node_calls::{self, decode, encode},
+    release::ClusterVersion,
+    snapshot::journal_calls::{DUE_CALL, DuePartitions, JournalPart, JournaledTables, Purpose},
+};
+use ancho_exec::plan::channels::Channels;
 use futures::future::join_all;
 use tokio::task::{Id, JoinSet};
 

@@ -2,7 +2,8 @@
 //! old enough that no upload counts on it and no reader still reads it.
 use std::{collections::HashSet, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::Dropped;
+use ancho_core::{
     error::Result,
     ids::TableId,
     snapshot::{
@@ -13,7 +14,6 @@ use ancho_common::{
         store::Listed,
     },
 };
-use ancho_control::state::Dropped;
 use futures::{StreamExt, TryStreamExt};
 
 use super::{contents::head_of, inventory::named_by};
@@ -121,7 +121,8 @@ pub(super) async fn purge(
 mod tests {
     use std::{collections::BTreeSet, sync::Arc};
 
-    use ancho_common::{
+    use ancho_control::state::ClusterState;
+    use ancho_core::{
         ids::PartitionId,
         partition::{PartitionKey, PartitionSpec},
         release::ClusterVersion,
@@ -130,7 +131,6 @@ mod tests {
             policy::SnapshotPolicy,
         },
     };
-    use ancho_control::state::ClusterState;
     use bytes::Bytes;
     use uuid::Uuid;
 

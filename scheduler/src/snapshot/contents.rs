@@ -1,10 +1,9 @@
 //! What a location has of a table: its head, and a listed snapshot as a table that can be scanned.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     partition::PartitionSpec,
-    plan::snapshot_scan::{SnapshotPart, SnapshotSource},
     schema,
     snapshot::{
         Head, HeadEntry, Served, SnapshotLocation, SnapshotSet, SnapshotStore, names,
@@ -14,6 +13,7 @@ use ancho_common::{
         summary::{self, SUMMARY_BYTES},
     },
 };
+use ancho_exec::plan::snapshot_scan::{SnapshotPart, SnapshotSource};
 use ancho_planner::catalog::published::PublishedTable;
 use arrow::datatypes::SchemaRef;
 

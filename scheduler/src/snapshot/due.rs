@@ -4,11 +4,11 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
     ids::TableId,
     snapshot::policy::{SnapshotPolicy, Trigger},
 };
-use ancho_control::state::{ClusterState, Table};
 use tokio::time::Instant;
 
 use super::warnings::reads_from;
@@ -126,11 +126,11 @@ fn would_overwrite_its_source(state: &ClusterState, table: &Table) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::ids::{RequestId, WriteId};
     use ancho_control::state::{
         Command, Dataset, NewTable, Outcome, Request, StagedPart,
         testing::{id, new_table, register},
     };
+    use ancho_core::ids::{RequestId, WriteId};
 
     use super::*;
 

@@ -1,13 +1,13 @@
 //! Finds the snapshots that a name stands for. Each is filed under the name that its table had when it was taken.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, PublishedSnapshot, TableName, locations::listed_in, lookup::existing};
+use ancho_core::{
     error::Result,
     ids::TableId,
     partition::PartitionSpec,
     snapshot::{Head, HeadEntry, SnapshotLocation, names},
 };
-use ancho_control::state::{ClusterState, PublishedSnapshot, TableName, locations::listed_in, lookup::existing};
 use uuid::Uuid;
 
 use super::contents::{Contents, head_of};

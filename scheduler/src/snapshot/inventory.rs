@@ -1,12 +1,12 @@
 //! Whether what a snapshot names is in the store: people and expiry rules remove objects, too.
 use std::collections::{BTreeMap, HashMap};
 
-use ancho_common::{
+use ancho_control::state::PublishedSnapshot;
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::PartitionId,
     snapshot::{SetPartition, SnapshotSet, SnapshotStore, StoredObject, names, newer, pack, store::Listed},
 };
-use ancho_control::state::PublishedSnapshot;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, de::IgnoredAny};
 use uuid::Uuid;
@@ -177,7 +177,7 @@ pub(super) fn unless_damaged<T>(read: Result<T>) -> Result<Option<T>> {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::snapshot::{Head, change::change_head, head::GRACE};
+    use ancho_core::snapshot::{Head, change::change_head, head::GRACE};
     use serde_json::json;
 
     use super::{super::cleanup::clean, *};

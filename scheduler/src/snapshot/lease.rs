@@ -1,13 +1,13 @@
 //! The right to publish snapshots of a table: taken, kept up and given back through the log.
 use std::time::Duration;
 
-use ancho_common::{
-    error::{Error, Result},
-    ids::TableId,
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{Command, Outcome},
+};
+use ancho_core::{
+    error::{Error, Result},
+    ids::TableId,
 };
 use tokio_util::task::AbortOnDropHandle;
 

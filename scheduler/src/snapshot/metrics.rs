@@ -11,11 +11,11 @@
 //! | `ancho_journal_cleanup_backlog` | gauge | | journals that the current or last clean-up has not finished |
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::duty::Wakeups;
 use ancho_control::{
     raft::RaftNode,
     state::{ClusterState, TableName},
 };
+use ancho_core::duty::Wakeups;
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
 const FAILURES: &str = "dataset_acceleration_snapshot_failure_count";

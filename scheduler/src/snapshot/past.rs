@@ -1,14 +1,14 @@
 //! Opens snapshots and former versions for the planner, and finds the files of a former version.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, undo::Point};
+use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
     ids::TableId,
     notice::Notices,
-    plan::difference_call::StoredPart,
 };
-use ancho_control::state::{ClusterState, Table, undo::Point};
+use ancho_exec::plan::difference_call::StoredPart;
 use ancho_planner::catalog::past::{Lookup, Past, PastOpener, PastTables};
 use arrow::datatypes::SchemaRef;
 use chrono::DateTime;

@@ -2,18 +2,18 @@
 //! changes with the same conditional writes as what is published, so neither loses the other.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, LISTED_SNAPSHOTS, Table, TableName,
+    locations::{listed_in, location_of},
+    lookup::existing,
+};
+use ancho_core::{
     error::{Error, Result},
     snapshot::{
         Head,
         change::{Change, change_head},
         names,
     },
-};
-use ancho_control::state::{
-    ClusterState, LISTED_SNAPSHOTS, Table, TableName,
-    locations::{listed_in, location_of},
-    lookup::existing,
 };
 use futures::future::try_join_all;
 use uuid::Uuid;

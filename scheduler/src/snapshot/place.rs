@@ -1,7 +1,7 @@
 //! Where snapshots of a table go, and whether that place can be trusted.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     snapshot::{
         SnapshotLocation, SnapshotStore,

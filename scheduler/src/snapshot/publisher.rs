@@ -5,21 +5,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
-    clock::now_ms,
-    error::{Error, Result},
-    ids::{PartitionId, TableId},
-    plan::{channels::Channels, router::Route},
-    release::ClusterVersion,
-    schema,
-    snapshot::{
-        ENGINE, FORMAT, Head, HeadEntry, SetPartition, SnapshotLocation, SnapshotSet, SnapshotStore, StoredObject,
-        change::change_summarized, head::GRACE, names, policy::SnapshotPolicy, set::sha256_hex,
-    },
-    spec::settings::is_of_snapshots,
-    table_options::{REORDER, SPREAD},
-    trace::{self, Span},
-};
 use ancho_control::{
     raft::{
         RaftNode,
@@ -31,6 +16,22 @@ use ancho_control::{
         lookup::{existing, still_loading},
     },
 };
+use ancho_core::{
+    clock::now_ms,
+    error::{Error, Result},
+    ids::{PartitionId, TableId},
+    partition::route::Route,
+    release::ClusterVersion,
+    schema,
+    snapshot::{
+        ENGINE, FORMAT, Head, HeadEntry, SetPartition, SnapshotLocation, SnapshotSet, SnapshotStore, StoredObject,
+        change::change_summarized, head::GRACE, names, policy::SnapshotPolicy, set::sha256_hex,
+    },
+    spec::settings::is_of_snapshots,
+    table_options::{REORDER, SPREAD},
+    trace::{self, Span},
+};
+use ancho_exec::plan::channels::Channels;
 use ancho_planner::catalog::federation::check_stores_rows;
 use ancho_proto::v1::{self, executor_client::ExecutorClient};
 use bytes::Bytes;
@@ -491,7 +492,7 @@ fn set_of(id: Uuid, cluster_id: &str, table: &Table, partitions: Vec<SetPartitio
     let ipc = schema::to_ipc(&table.schema.0);
     let params = table.params.iter().filter(|(name, _)| !is_of_snapshots(name));
     // Another cluster that loads the snapshot has its own storage.
-    let params = params.filter(|(name, _)| !ancho_common::table_options::cold::is_of_cold_tier(name));
+    let params = params.filter(|(name, _)| !ancho_core::table_options::cold::is_of_cold_tier(name));
     let left_out = [
         ancho_control::state::CONSTRAINTS,
         ancho_control::state::KEY_NAME,
@@ -515,7 +516,7 @@ fn set_of(id: Uuid, cluster_id: &str, table: &Table, partitions: Vec<SetPartitio
         schema: schema::to_hex(&ipc),
         schema_fingerprint: sha256_hex(&ipc),
         // An earlier release knows no automatic layout.
-        partition_spec: ancho_common::partition::PartitionSpec {
+        partition_spec: ancho_core::partition::PartitionSpec {
             expressions: table.partition_spec.declared().to_vec(),
             ..table.partition_spec
         },

@@ -1,14 +1,14 @@
 //! Whether the executors have disk space for the second copy that a pinned dataset needs.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
     error::{Error, Result},
     node_calls::{self, decode},
-    plan::channels::Channels,
     snapshot::{HeadEntry, ROOM_CALL},
     table_options::cold::is_location,
 };
-use ancho_control::state::{ClusterState, Table};
+use ancho_exec::plan::channels::Channels;
 use bytes::Bytes;
 use futures::future::join_all;
 

@@ -1,12 +1,12 @@
 //! The newest snapshot of a table is read again. Later ones would share what has gone bad in the store; of a partition that is found
 //! damaged the next one uploads everything, which also mends older ones that have these files.
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    snapshot::{SnapshotSet, SnapshotStore, StoredObject},
-};
 use ancho_control::{
     raft::submit::propose,
     state::{Command, TableName, lookup::existing},
+};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    snapshot::{SnapshotSet, SnapshotStore, StoredObject},
 };
 use futures::future::try_join_all;
 use uuid::Uuid;

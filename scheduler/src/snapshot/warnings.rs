@@ -1,9 +1,9 @@
 //! Snapshot settings of a dataset that have no effect in this cluster.
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     snapshot::{SnapshotLocation, policy::SnapshotPolicy},
     spec::DatasetSpec,
 };
-use ancho_control::state::ClusterState;
 
 /// What `apply` should warn of.
 pub(crate) fn of(state: &ClusterState, spec: &DatasetSpec) -> Option<String> {

@@ -1,11 +1,11 @@
 //! Shows in a dataset's status why its automatic snapshots are refused. Pure.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Command, Table};
+use ancho_core::{
     error::{Error, ErrorKind},
     ids::TableId,
 };
-use ancho_control::state::{ClusterState, Command, Table};
 use uuid::Uuid;
 
 /// Marks the messages that are ours to remove, also those of a former leader.

@@ -1,9 +1,9 @@
 //! `ANALYZE`: refreshes this scheduler's optimizer statistics.
-use ancho_common::error::Result;
 use ancho_control::state::{
     TableName,
     lookup::{existing, still_loading},
 };
+use ancho_core::error::Result;
 use ancho_planner::statistics;
 
 use crate::context::StatementContext;

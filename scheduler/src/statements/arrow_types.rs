@@ -1,7 +1,7 @@
 //! The column type `ARROW('…')` of `CREATE TABLE`, for the Arrow types of loaded tables that SQL has no name for.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::logical_expr::sqlparser::ast::{CreateTable, DataType as SqlType};
 

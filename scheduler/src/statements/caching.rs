@@ -4,8 +4,8 @@
 //! gets a further entry, which is made from the first. A text that is not cached may still have the plan of its shape.
 use std::sync::Arc;
 
-use ancho_common::{error::Result, sql_text::Text};
 use ancho_control::state::ClusterState;
+use ancho_core::{error::Result, sql_text::Text};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{guard::reads_protected, postgres::with_origins, reads_outside_state, views},

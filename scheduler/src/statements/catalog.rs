@@ -1,13 +1,13 @@
 //! Statements about views, schemas and comments.
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Command, CommentTarget, DropBehavior, ObjectChange, TableName, definitions::is_pending_schema,
+    is_temporary_schema, lookup::existing,
+};
+use ancho_core::{
     dialect::folded,
     error::{Error, Result},
     release::ClusterVersion,
     sql_text::Text,
-};
-use ancho_control::state::{
-    ClusterState, Command, CommentTarget, DropBehavior, ObjectChange, TableName, definitions::is_pending_schema,
-    is_temporary_schema, lookup::existing,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{CATALOG, names::Names, object_name};
@@ -161,7 +161,7 @@ fn check_droppable(state: &ClusterState, names: &[TableName], if_exists: bool) -
     for name in names.iter().filter(|name| state.awaited(name).is_none()) {
         if !state.has_relation(name) && state.sequence_named(name).is_some() {
             let error = Error::not_found(format!("{name} is a sequence, not a table; use DROP SEQUENCE"));
-            return Err(error.in_postgresql(ancho_common::error::Refinement::WrongObjectType));
+            return Err(error.in_postgresql(ancho_core::error::Refinement::WrongObjectType));
         }
         if !if_exists || state.has_relation(name) {
             existing(state, name)?;

@@ -1,11 +1,11 @@
 //! `ALTER TABLE … CLUSTER BY (…)`: sets the clustering in place of any other order, and rewrites the table's files in it.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_control::state::{Table, TableName, alter::adjusted};
+use ancho_core::{
     error::{Error, Result},
     table_options::{CLUSTER_BY, OptionSpec, SORT_COLUMNS, SORT_COLUMNS_ORIGIN},
 };
-use ancho_control::state::{Table, TableName, alter::adjusted};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::federation::writable;
 use datafusion::logical_expr::sqlparser::ast::Expr;

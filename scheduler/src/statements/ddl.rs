@@ -1,7 +1,8 @@
 //! `CREATE TABLE`, and the names that it, `DROP TABLE` and `ALTER TABLE` use.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_control::state::{KEY_NAME, NewTable};
+use ancho_core::{
     alter::check_visible_names,
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
@@ -9,7 +10,6 @@ use ancho_common::{
     spec::settings,
     table_options::{CLUSTER_BY, TableOptions, UnsupportedTypeAction, check_table_option},
 };
-use ancho_control::state::{KEY_NAME, NewTable};
 use ancho_planner::{
     catalog::{
         definition::{new_table, stored_schema, with_storable_types},

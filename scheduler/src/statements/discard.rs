@@ -1,11 +1,11 @@
 //! `DISCARD PENDING WRITES OF dataset`: gives up the writes that its source has not confirmed.
-use ancho_common::{
-    error::{Error, Result},
-    spec::Writes,
-};
 use ancho_control::{
     raft::submit::propose,
     state::{Command, TableName, lookup::existing},
+};
+use ancho_core::{
+    error::{Error, Result},
+    spec::Writes,
 };
 use ancho_sql::parse::statement::{expect, table};
 use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser};

@@ -1,6 +1,6 @@
 //! Lets a transaction write rows to a table whose columns it has changed.
-use ancho_common::error::Result;
 use ancho_control::state::{TableName, definitions::Step};
+use ancho_core::error::Result;
 use datafusion::sql::parser::Statement as DfStatement;
 use futures::future::BoxFuture;
 

@@ -1,7 +1,7 @@
 //! The list of the functions with side effects, and how a statement calls them.
 use std::sync::{Arc, LazyLock};
 
-use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_core::error::{Error, ErrorKind, Result};
 use ancho_planner::catalog::effects::{self, Declaration};
 use ancho_sql::on_demand::OnDemand;
 use arrow::array::{ArrayRef, new_null_array};

@@ -1,8 +1,8 @@
 //! What `EXPLAIN` explains: queries, and how the rows of a write come to be.
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::error::{Error, Result};
 use ancho_control::state::{ClusterState, lookup::existing};
+use ancho_core::error::{Error, Result};
 use ancho_frontend::service::QueryStream;
 use ancho_planner::{attempt::Attempt, explain};
 use ancho_sql::logical::result_types;

@@ -1,5 +1,5 @@
 //! Reads the options of `EXPLAIN (FORMAT JSON)`, which the parser does not know.
-use ancho_common::{
+use ancho_core::{
     error::Result,
     ignored,
     sql_text::{Token, significant},

@@ -1,7 +1,7 @@
 //! Ancho's plan in the shapes that PostgreSQL's clients read: JSON, and lines of text with costs.
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::{error::Result, text_types::TextType};
+use ancho_core::{error::Result, text_types::TextType};
 use ancho_planner::{
     attempt::Attempt,
     explain::nodes::{self, Node},

@@ -1,13 +1,6 @@
 //! `GRANT`, `REVOKE`, `ALTER DEFAULT PRIVILEGES` and `SHOW GRANTS`.
 use std::collections::BTreeSet;
 
-use ancho_common::{
-    dialect::folded,
-    error::{Condition, Error, Refinement, Result},
-    identity::Role,
-    release::ClusterVersion,
-    sql_text::{Text, Verb, significant},
-};
 use ancho_control::{
     raft::submit::propose,
     state::{
@@ -17,6 +10,13 @@ use ancho_control::{
         definitions::Step,
         roles::AccessChange,
     },
+};
+use ancho_core::{
+    dialect::folded,
+    error::{Condition, Error, Refinement, Result},
+    identity::Role,
+    release::ClusterVersion,
+    sql_text::{Text, Verb, significant},
 };
 use ancho_frontend::{caller::Caller, request::RequestContext};
 use ancho_planner::catalog::{DEFAULT_SCHEMA, names::Names, object_name};

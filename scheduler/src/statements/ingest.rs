@@ -1,13 +1,13 @@
 //! Rows that a client sends for a table: brought into the table's columns, and routed to the owners from here.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, NewTable, Table, TableName};
+use ancho_core::{
     alter::check_visible_names,
     error::{Error, Result},
-    plan::changes::WriteForm,
     spec::Writes,
 };
-use ancho_control::state::{ClusterState, NewTable, Table, TableName};
+use ancho_exec::plan::changes::WriteForm;
 use ancho_frontend::{
     caller::Caller,
     ingest_options::{SQL_TYPE, TableLayout},

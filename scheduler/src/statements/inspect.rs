@@ -1,7 +1,8 @@
 //! `DESCRIBE query` and `SUMMARIZE`, each of which becomes a query once the columns of its subject are known.
 //!
 //! Until then both are sqlparser's `DESCRIBE query`, the summary with `verbose`, and are authorized like their query.
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     calendar::precision::Precision,
     convert::type_name,
     dialect::SqlDialect,
@@ -10,7 +11,6 @@ use ancho_common::{
     sql_text::{Text, Verb, significant, skip_comments},
     text_types::TextType,
 };
-use ancho_control::state::ClusterState;
 use ancho_planner::attempt::Attempt;
 use ancho_sql::{logical::parameters::without_aliased, parse::parse_query, passes::of_query};
 use arrow::datatypes::{DataType, Field, Schema};

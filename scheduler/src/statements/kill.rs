@@ -1,5 +1,5 @@
 //! `KILL QUERY 'id'`.
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use ancho_sql::parse::statement::{expect, string};
 use datafusion::logical_expr::sqlparser::parser::Parser;
 

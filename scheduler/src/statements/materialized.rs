@@ -1,7 +1,8 @@
 //! `CREATE`, `REFRESH`, `ALTER` and `DROP MATERIALIZED VIEW`.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Command, DropBehavior, Table, TableName, definitions::Step};
+use ancho_core::{
     error::{Error, Refinement, Result},
     ids::TableId,
     release::ClusterVersion,
@@ -11,7 +12,6 @@ use ancho_common::{
     },
     sql_text::{Text, significant},
 };
-use ancho_control::state::{ClusterState, Command, DropBehavior, Table, TableName, definitions::Step};
 use ancho_frontend::{caller::Caller, request::Principal};
 use ancho_planner::catalog::names::Names;
 use ancho_sql::parse::statement::{table, takes, whole};
@@ -202,7 +202,7 @@ async fn definition(
     let owner = match &engine.request.principal {
         _ if current != engine.request.principal.name() => {
             let id = state.user(current).map_or(current, |role| role.id.as_str()).to_owned();
-            let role = (current == ancho_common::identity::ADMIN).then_some(ancho_common::identity::Role::Admin);
+            let role = (current == ancho_core::identity::ADMIN).then_some(ancho_core::identity::Role::Admin);
             Some(QueryOwner { name: current.to_owned(), id, role })
         }
         Principal::User(user) => {

@@ -1,11 +1,11 @@
 //! Parses statements with the names of the session: its search path and its temporary schema.
 use std::sync::Arc;
 
-use ancho_common::{error::Result, ignored, release::ClusterVersion, sql_text::Text};
 use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, ObjectChange, TableName},
 };
+use ancho_core::{error::Result, ignored, release::ClusterVersion, sql_text::Text};
 use ancho_planner::catalog::{
     names::{Names, of_parts},
     object_name,

@@ -1,12 +1,12 @@
 //! `ALTER TABLE … PARTITION BY (…)` and `ALTER TABLE … CANCEL PARTITION BY`.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{Table, TableName, lookup::existing, relayout::RelayoutChange};
+use ancho_core::{
     error::{Condition, Error, Result},
     release::ClusterVersion,
     sql_text::Text,
 };
-use ancho_control::state::{Table, TableName, lookup::existing, relayout::RelayoutChange};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::definition::new_table;
 use ancho_sql::parse::statement::{after_keywords, end, table, takes};

@@ -3,12 +3,12 @@
 //! Nothing is kept between the two. Each part is authorized and planned from the query's text, outside the plan cache.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     release::ClusterVersion,
     sql_text::Text,
 };
-use ancho_control::state::ClusterState;
 use ancho_frontend::{
     parts::{LocatedPart, ResultPart},
     service::QueryStream,

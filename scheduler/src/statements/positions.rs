@@ -3,7 +3,7 @@
 //! The checks of definitions know names and texts, but no spans. So a failed check is repeated with fewer parts.
 use std::{collections::HashSet, ops::ControlFlow, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     walk::walk_expressions,

@@ -4,8 +4,8 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{error::Result, sql_text::Text};
 use ancho_control::state::lookup::existing;
+use ancho_core::{error::Result, sql_text::Text};
 use ancho_frontend::{
     binding::{as_operand, with_suggested_type},
     service::{PreparedStatement, StatementKind},

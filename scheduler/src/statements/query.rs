@@ -1,7 +1,7 @@
 //! Runs statements that return rows.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     sql_text::Text,
 };
@@ -216,7 +216,7 @@ pub(super) fn blaming(rows: SendableRecordBatchStream, attempt: Attempt) -> Send
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
     use arrow::array::Int64Array;
 
     use super::*;

@@ -1,5 +1,5 @@
 //! The pieces of syntax that the readers of statements share.
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
 };

@@ -1,8 +1,8 @@
 //! Replays a bulk ingestion from its spool when an executor is lost. Each attempt is a new write, and at most one commits.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, ErrorKind, Result};
 use ancho_control::state::{ClusterState, Table};
+use ancho_core::error::{Error, ErrorKind, Result};
 use ancho_frontend::caller::Caller;
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{

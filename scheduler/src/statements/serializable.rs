@@ -7,12 +7,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::TableId,
     release::ClusterVersion,
 };
-use ancho_control::state::ClusterState;
 use ancho_frontend::{caller::Caller, session::Isolation};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use parking_lot::Mutex;
@@ -137,7 +137,7 @@ impl StatementContext {
         let Some(transaction) = self.transaction().filter(is_weaker) else { return Ok(()) };
         // Of each open parenthesis: whether `FOR` precedes a length in it.
         let (mut takes_length, mut follows_name, mut follows_for) = (Vec::new(), false, false);
-        for token in ancho_common::sql_text::significant(sql) {
+        for token in ancho_core::sql_text::significant(sql) {
             if follows_for && ["update", "share", "no", "key"].iter().any(|word| token.is(word)) {
                 self.node().state().require(ClusterVersion::V2, "FOR UPDATE or FOR SHARE in a transaction")?;
                 transaction.lock_rows();

@@ -8,7 +8,7 @@ pub(super) mod set_config;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     calendar::written_dates::posix_zone,
     dialect::SqlDialect,
     error::{Error, Refinement, Result},

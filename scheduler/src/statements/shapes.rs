@@ -10,11 +10,11 @@ use std::{
     },
 };
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     calendar::instants::is_utc,
     sql_text::{FilterShape, Literal, Text},
 };
-use ancho_control::state::ClusterState;
 use ancho_planner::{attempt::Attempt, catalog::postgres::with_origins, reuse::ReusablePlan};
 use ancho_sql::ast::duplicate_columns::has_unnamed_subqueries;
 use arrow::datatypes::{DataType, Schema, SchemaRef};

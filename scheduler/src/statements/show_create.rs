@@ -1,19 +1,19 @@
 //! `SHOW CREATE TABLE`, `VIEW` and `FUNCTION`: the statements that create the same again.
 use std::{collections::BTreeMap, fmt::Display};
 
-use ancho_common::{
+use ancho_control::state::{
+    CONSTRAINTS, ClusterState, Comments, ConstraintKind, Table, TableName, View,
+    functions::{Signature, bound_function, no_function},
+    is_temporary_schema,
+    lookup::existing,
+};
+use ancho_core::{
     convert::type_name,
     durability::{DURABILITY, Durability},
     error::{Error, Result},
     sql_text::quoted_identifier,
     table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
     text_types::MarkedType,
-};
-use ancho_control::state::{
-    CONSTRAINTS, ClusterState, Comments, ConstraintKind, Table, TableName, View,
-    functions::{Signature, bound_function, no_function},
-    is_temporary_schema,
-    lookup::existing,
 };
 use ancho_planner::catalog::{
     DEFAULT_SCHEMA,
@@ -172,7 +172,7 @@ fn definition(state: &ClusterState, table: &Table, states_local: bool) -> Result
         None => text,
         Some(dataset) => format!(
             "-- A dataset from {} with refresh_mode {}. This creates a table like it, without the source.\n{text}",
-            ancho_common::redact::urls(&dataset.from).escape_debug(),
+            ancho_core::redact::urls(&dataset.from).escape_debug(),
             dataset.refresh_mode
         ),
     })

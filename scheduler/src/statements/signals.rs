@@ -1,8 +1,8 @@
 //! `pg_cancel_backend` and `pg_terminate_backend`.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::error::{Condition, Error, Result};
 use ancho_control::{sessions::wait_until, state::ClusterState};
+use ancho_core::error::{Condition, Error, Result};
 use ancho_planner::catalog::effects::Declaration;
 use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray},

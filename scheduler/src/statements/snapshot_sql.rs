@@ -1,6 +1,6 @@
 //! Statements about snapshots: `CREATE SNAPSHOT OF t`, `PIN SNAPSHOT 'id' OF t`, `UNPIN SNAPSHOT OF t`, and those of `undo`.
 //! The parser of the query engine knows none of them.
-use ancho_common::{error::Result, identity::Role};
+use ancho_core::{error::Result, identity::Role};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{names::Names, object_name};
 use ancho_sql::parse::statement::{expect, string, table};

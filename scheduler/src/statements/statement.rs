@@ -1,9 +1,9 @@
 //! What a text asks for.
-use ancho_common::{
+use ancho_control::state::workload_classes::ClassChange;
+use ancho_core::{
     error::{Error, Result, unknown_explain_format},
     sql_text::{Text, Verb},
 };
-use ancho_control::state::workload_classes::ClassChange;
 use ancho_frontend::{service::StatementKind, session::commands::SessionCommand};
 use ancho_planner::catalog::names::Names;
 use ancho_sql::{
@@ -44,7 +44,6 @@ use super::{
 
 /// A statement, sorted by what runs it. It may grow: released programs see the enum in `compat`.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub enum Statement {
     /// Yields rows.
     Query(DfStatement),
@@ -86,13 +85,10 @@ pub enum Statement {
     /// About views, schemas or comments.
     Catalog(Box<CatalogStatement>),
     /// `CREATE` and `DROP FUNCTION`.
-    #[doc(hidden)]
     Function(Box<FunctionStatement>),
     /// About sequences and enum types.
-    #[doc(hidden)]
     Object(Box<ObjectStatement>),
     /// About row policies.
-    #[doc(hidden)]
     Policy(Box<super::policies::PolicyStatement>),
     /// `ALTER TABLE`.
     AlterTable(Box<AlterTable>),
@@ -103,13 +99,10 @@ pub enum Statement {
     /// `GRANT` and `REVOKE`.
     Grant(GrantStatement),
     /// About roles and owners.
-    #[doc(hidden)]
     Role(Box<RoleStatement>),
     /// About workload classes, and who has them.
-    #[doc(hidden)]
     Workload(ClassChange),
     /// `LOCK TABLE`.
-    #[doc(hidden)]
     Lock(super::locks::tables::LockTables),
     /// `KILL QUERY`, with the ID.
     Kill(String),
@@ -488,7 +481,7 @@ fn not_offered(what: &str, instead: &str) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
 
     use super::*;
 

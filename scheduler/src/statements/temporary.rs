@@ -1,5 +1,5 @@
 //! The forms of temporary tables: `ON COMMIT`, `LOCAL` and `GLOBAL`. Also `SELECT … INTO`.
-use ancho_common::{
+use ancho_core::{
     error::{Condition, Error, Refinement, Result},
     sql_text::Text,
 };

@@ -1,16 +1,16 @@
 //! The column types that their Arrow type does not tell, in `CREATE TABLE` and `ALTER TABLE`.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     calendar::precision::Precision,
     dialect::{Declared, SqlDialect},
     error::Result,
-    functions::json,
     postgres::Base,
     release::ClusterVersion,
     text_types::{MarkedType, TextType},
 };
 use ancho_planner::distribute::topology::Topology;
+use ancho_semantics::functions::json;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::{
     execution::SessionState,

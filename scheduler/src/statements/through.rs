@@ -5,13 +5,13 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{Table, TableName};
+use ancho_core::{
     convert::match_names,
     error::{Condition, Error, Result},
-    plan::changes::WriteForm,
     spec::Writes,
 };
-use ancho_control::state::{Table, TableName};
+use ancho_exec::plan::changes::WriteForm;
 use ancho_frontend::{caller::Caller, split::encoded_bytes};
 use ancho_planner::{attempt::Attempt, options::PlanOptions, refusal::PlanResult};
 use ancho_sources::writes::RowChanges;

@@ -1,15 +1,15 @@
 //! DDL as a part of a transaction: it is deferred to the commit, or concerns a table that nobody else sees yet.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{Command, Constraint, NewTable, ObjectChange, Table, TableName, definitions::Step},
+};
+use ancho_core::{
     alter::ColumnChange,
     error::{Error, Refinement, Result},
     ids::TableId,
     release::ClusterVersion,
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{Command, Constraint, NewTable, ObjectChange, Table, TableName, definitions::Step},
 };
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, future::BoxFuture};

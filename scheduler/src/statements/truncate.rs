@@ -1,9 +1,9 @@
 //! `TRUNCATE` of several tables, with `CASCADE`, and with `RESTART IDENTITY`.
-use ancho_common::{
+use ancho_control::state::{ClusterState, TableName};
+use ancho_core::{
     error::{Error, Result},
     release::ClusterVersion,
 };
-use ancho_control::state::{ClusterState, TableName};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::federation::writable;
 use futures::FutureExt;

@@ -4,14 +4,14 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use ancho_common::{
+use ancho_control::state::{CONSTRAINTS, ClusterState, Command, DropBehavior, Table, lookup::still_loading};
+use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
     ids::TableId,
-    plan::changes::WriteForm,
     release::ClusterVersion,
     sql_text::Text,
 };
-use ancho_control::state::{CONSTRAINTS, ClusterState, Command, DropBehavior, Table, lookup::still_loading};
+use ancho_exec::plan::changes::WriteForm;
 use ancho_frontend::{caller::Caller, returned::not_kept};
 use ancho_planner::{
     attempt::Attempt,

@@ -3,16 +3,16 @@ pub(crate) mod parse;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{ClusterState, Command, Update, UserChange, definitions::Step},
+};
+use ancho_core::{
     clock::now_ms,
     error::{Error, Result},
     identity::{Credential, Role, Secret},
     redact,
     release::ClusterVersion,
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{ClusterState, Command, Update, UserChange, definitions::Step},
 };
 use ancho_frontend::{
     request::{Principal, RequestContext},

@@ -1,5 +1,5 @@
 //! `VACUUM`. Compaction reclaims space by itself, so it only renews statistics; `VACUUM FULL` is `OPTIMIZE TABLE`.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     sql_text::Text,
 };

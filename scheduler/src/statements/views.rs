@@ -1,16 +1,16 @@
 //! `CREATE VIEW`.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Command, Comments, ObjectChange, Schema, TableName, View, functions::Bindings,
+};
+use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Result},
     release::ClusterVersion,
     spec::query::StoredQuery,
     sql_text::significant,
     text_types::MarkedType,
-};
-use ancho_control::state::{
-    ClusterState, Command, Comments, ObjectChange, Schema, TableName, View, functions::Bindings,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{

@@ -1,16 +1,16 @@
 //! The statements about workload classes.
-use ancho_common::{
-    error::{Error, Result},
-    machine::parse_size,
-    release::ClusterVersion,
-    sql_text::{Text, significant},
-};
 use ancho_control::{
     raft::submit::propose_any,
     state::{
         AddedCommand,
         workload_classes::{ClassChange, ClassOption},
     },
+};
+use ancho_core::{
+    error::{Error, Result},
+    machine::parse_size,
+    release::ClusterVersion,
+    sql_text::{Text, significant},
 };
 use ancho_frontend::session::Settings;
 use ancho_sql::parse::statement::{after_keywords, end, expect, identifier, takes};

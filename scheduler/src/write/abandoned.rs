@@ -8,15 +8,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_control::{raft::submit::propose, state::Command};
+use ancho_core::{
     error::Result,
     holds::{DISCARD_CALL, PREPARED_CALL, PreparedWrite},
     ids::WriteId,
     node_calls::{self, NodeCalls, decode, encode},
-    plan::write::WriteTarget,
     release::ClusterVersion,
 };
-use ancho_control::{raft::submit::propose, state::Command};
+use ancho_exec::plan::write::WriteTarget;
 use bytes::Bytes;
 use futures::{StreamExt, future::join_all};
 use parking_lot::Mutex;
@@ -46,11 +46,11 @@ impl InProgress {
     }
 
     /// The age of the oldest write to a table.
-    pub(super) fn oldest(&self, table: ancho_common::ids::TableId) -> Option<Duration> {
+    pub(super) fn oldest(&self, table: ancho_core::ids::TableId) -> Option<Duration> {
         let targets = self.0.lock();
         let writes = targets.iter().filter_map(Weak::upgrade).filter(|target| target.table_id == table);
         let (seconds, nanos) = writes.map(|target| target.write_id).min()?.0.get_timestamp()?.to_unix();
-        Some(Duration::from_millis(ancho_common::clock::now_ms()).saturating_sub(Duration::new(seconds, nanos)))
+        Some(Duration::from_millis(ancho_core::clock::now_ms()).saturating_sub(Duration::new(seconds, nanos)))
     }
 
     fn ids(&self) -> BTreeSet<WriteId> {

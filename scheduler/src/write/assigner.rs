@@ -1,16 +1,13 @@
 //! Routes for the partitions that a write touches: looked up in the state, or created through the replicated log.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_control::{raft::RaftNode, sessions::wait_until, state::ClusterState};
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
-    partition::PartitionKey,
-    plan::{
-        router::{PartitionAssigner, Route},
-        write::WriteTarget,
-    },
+    partition::{PartitionKey, route::Route},
 };
-use ancho_control::{raft::RaftNode, sessions::wait_until, state::ClusterState};
+use ancho_exec::plan::{router::PartitionAssigner, write::WriteTarget};
 use ancho_macros::async_trait;
 use tokio::time::Instant;
 

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;

@@ -5,8 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{clock::now_ms, ids::TableId};
 use ancho_control::state::ClusterState;
+use ancho_core::{clock::now_ms, ids::TableId};
 use parking_lot::Mutex;
 
 use super::gaps::Gaps;

@@ -4,17 +4,17 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
-    error::{Condition, Error, ErrorKind, Result},
-    ids::PartitionId,
-    plan::{router::SentRows, write::WriteTarget},
-};
 use ancho_control::{
     commit::{Attachments, Coordinator, Round, Step, behind},
     raft::submit::propose,
     sessions::wait_until,
     state::{ClusterState, Command, CommittedPart, StagedPart, TransactionPart, WriteRequest},
 };
+use ancho_core::{
+    error::{Condition, Error, ErrorKind, Result},
+    ids::PartitionId,
+};
+use ancho_exec::plan::{router::SentRows, write::WriteTarget};
 use ancho_frontend::caller::{Caller, REQUEST_ID_HEADER};
 use futures::{FutureExt, future::join_all};
 use tokio::time::Instant;
@@ -51,7 +51,7 @@ impl Writer {
         let unit = if commit.kind.fills() { Unit::Load } else { Unit::Statement };
         let searched = keys.filter(|keys| keys.depend_on_table()).map(|_| target.table_id).into_iter().collect();
         let turn = async { Ok::<_, Error>(Validation::begin(self, &of_table, searched, unit).await) };
-        let is_reserved = self.node.state().reservation(target.table_id, ancho_common::clock::now_ms()).is_some();
+        let is_reserved = self.node.state().reservation(target.table_id, ancho_core::clock::now_ms()).is_some();
         let aside = if is_reserved { caller.step_aside() } else { None };
         let mut validation = caller.unless_gone(Box::pin(turn)).await?;
         drop(aside);

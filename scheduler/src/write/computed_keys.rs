@@ -3,11 +3,11 @@
 //! A condition is one more key, which is NULL in the rows that it leaves out.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{Constraint, ConstraintKind};
+use ancho_core::{
     dialect::SqlDialect,
     error::{Error, Result},
 };
-use ancho_control::state::{Constraint, ConstraintKind};
 use arrow::{
     array::{ArrayRef, RecordBatch},
     compute::cast,

@@ -1,17 +1,17 @@
 //! Enforces `CHECK` and `UNIQUE` on the rows of a write: in its tasks, or here if the rows pass through the scheduler.
 use std::sync::Arc;
 
-use ancho_common::{
-    compute::workload::Workload,
-    dialect::SqlDialect,
-    error::{Condition, Error, ErrorKind, Result},
-    plan::row_checks::{KeyList, RowChecks},
-    release::ClusterVersion,
-};
 use ancho_control::{
     sessions::wait::wait_loaded,
     state::{ClusterState, Constraint, ConstraintKind, Table},
 };
+use ancho_core::{
+    compute::workload::Workload,
+    dialect::SqlDialect,
+    error::{Condition, Error, ErrorKind, Result},
+    release::ClusterVersion,
+};
+use ancho_exec::plan::row_checks::{KeyList, RowChecks};
 use ancho_planner::{
     attempt::Attempt, catalog::drafts, distribute::topology::StagedWrites, options::PlanOptions, reads::ReadSet,
     refusal::PlanResult,
@@ -299,7 +299,7 @@ fn check_violation(table: &Table, name: &str, condition: &str, constraint: &Cons
 fn unique_violation(table: &str, name: &str, columns: &[String], rows: &RecordBatch) -> Error {
     let shown = |column: &String| {
         let value = rows.column_by_name(column).and_then(|array| {
-            Some(ancho_common::calendar::infinity::formatter(array, &FormatOptions::new()).ok()?.value(0).to_string())
+            Some(ancho_core::calendar::infinity::formatter(array, &FormatOptions::new()).ok()?.value(0).to_string())
         });
         value.unwrap_or_default().chars().take(SHOWN_CHARS).collect::<String>()
     };

@@ -2,7 +2,7 @@
 //! publishes it without a call of its own.
 use std::collections::HashMap;
 
-use ancho_common::{
+use ancho_core::{
     compute::network,
     ids::{TableId, WriteId},
     trace::TraceContext,

@@ -6,26 +6,24 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
-    error::{Error, Result},
-    ids::PartitionId,
-    node_calls::{self, decode, encode},
-    partition::{PartitionKey, PartitionSpec, auto::AutoLayout},
-    plan::{
-        difference_call::{
-            DIFFERENCE_CALL, DifferenceReply, DifferenceRequest, StagedDifference, StoredPart, WantedPart,
-        },
-        router::{Route, SentRows},
-    },
-    snapshot::{SetPartition, SnapshotLocation, SnapshotSet},
-    table_options::TableOptions,
-};
 use ancho_control::{
     raft::submit::propose,
     state::{
         ClusterState, Command, NewPartition, NewTable, Partition, Protection, StagedPart, Table,
         relayout::RelayoutChange,
     },
+};
+use ancho_core::{
+    error::{Error, Result},
+    ids::PartitionId,
+    node_calls::{self, decode, encode},
+    partition::{PartitionKey, PartitionSpec, auto::AutoLayout, route::Route},
+    snapshot::{SetPartition, SnapshotLocation, SnapshotSet},
+    table_options::TableOptions,
+};
+use ancho_exec::plan::{
+    difference_call::{DIFFERENCE_CALL, DifferenceReply, DifferenceRequest, StagedDifference, StoredPart, WantedPart},
+    router::SentRows,
 };
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, future::try_join_all};

@@ -1,12 +1,12 @@
 //! Rows for a table that their transaction has altered. They are written in the columns of its draft, under the new constraints.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{CONSTRAINTS, ClusterState, Schema, Table, drafts::Source};
+use ancho_core::{
     alter::is_working_name,
     error::{Error, Result},
-    plan::changes::{UpdateForm, WriteForm},
 };
-use ancho_control::state::{CONSTRAINTS, ClusterState, Schema, Table, drafts::Source};
+use ancho_exec::plan::changes::{UpdateForm, WriteForm};
 use arrow::{
     array::RecordBatch,
     datatypes::{Field, Schema as Columns, SchemaRef},

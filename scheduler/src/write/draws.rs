@@ -1,8 +1,8 @@
 //! The identity values that a statement has drawn. When it runs again it uses them first, so that a retry leaves no gap.
 use std::{collections::VecDeque, ops::Range, sync::Arc};
 
-use ancho_common::ids::TableId;
 use ancho_control::state::Sequence;
+use ancho_core::ids::TableId;
 use ancho_frontend::session::Session;
 use ancho_planner::attempt::Attempt;
 use arrow::array::Int64Array;

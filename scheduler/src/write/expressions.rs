@@ -1,14 +1,12 @@
 //! SQL over rows that are not in a table: the expressions of defaults and checks, and the queries of upserts and `RETURNING`.
 use std::sync::Arc;
 
-pub(crate) use ancho_common::plan::row_checks::MAX_LISTED_ROWS;
-use ancho_common::{
+use ancho_core::{
     calendar::precision::Precision,
     dialect::SqlDialect,
     error::{Condition, Error, Result},
-    functions::dates::rounded_to,
-    workarounds::logical::simplify_expressions,
 };
+pub(crate) use ancho_exec::plan::row_checks::MAX_LISTED_ROWS;
 use ancho_planner::{
     catalog::{
         files,
@@ -17,6 +15,7 @@ use ancho_planner::{
     },
     optimizer::rules,
 };
+use ancho_semantics::{functions::dates::rounded_to, workarounds::logical::simplify_expressions};
 use ancho_sql::{
     dialect::assigned,
     logical::parameters::bind,

@@ -8,19 +8,19 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
     error::{Error, Result},
     ids::PartitionId,
-    plan::{
-        forward::{ForwardedChunk, request},
-        router::{SentRows, chunks::EncodedChunk},
-        row_checks::RowChecks,
-        session::plan_key,
-        write::WriteTarget,
-    },
     release::ClusterVersion,
 };
-use ancho_control::state::{ClusterState, Table};
+use ancho_exec::plan::{
+    forward::{ForwardedChunk, request},
+    router::{SentRows, chunks::EncodedChunk},
+    row_checks::RowChecks,
+    session::plan_key,
+    write::WriteTarget,
+};
 use ancho_frontend::split::encoded_bytes;
 use arrow::{array::RecordBatch, datatypes::Schema};
 use datafusion::{execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchStreamAdapter};

@@ -3,11 +3,9 @@
 //! NULL in an identity column stands for its next value. A generated column is computed whatever the row has in it.
 use std::sync::Arc;
 
-use ancho_common::{
-    error::{Error, Refinement, Result},
-    plan::row_checks::GeneratedColumns,
-};
 use ancho_control::state::{ClusterState, FoundSequence, Table, definitions::is_pending_schema, is_internal_schema};
+use ancho_core::error::{Error, Refinement, Result};
+use ancho_exec::plan::row_checks::GeneratedColumns;
 use ancho_frontend::caller::Caller;
 use ancho_planner::options::PlanOptions;
 use arrow::{

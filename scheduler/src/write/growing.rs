@@ -3,12 +3,6 @@
 //! That outdates nothing, so the write keeps the table as it has read it, and only its senders learn of them.
 use std::sync::{Arc, OnceLock};
 
-use ancho_common::{
-    ids::TableId,
-    partition::{PartitionSpec, auto::Window},
-    plan::{changes::WriteForm, write::WriteTarget},
-    release::ClusterVersion,
-};
 use ancho_control::{
     placement::{
         growth::{Size, has_unique},
@@ -17,6 +11,12 @@ use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, Table},
 };
+use ancho_core::{
+    ids::TableId,
+    partition::{PartitionSpec, auto::Window},
+    release::ClusterVersion,
+};
+use ancho_exec::plan::{changes::WriteForm, write::WriteTarget};
 use ancho_frontend::split::encoded_bytes;
 use datafusion::{
     error::DataFusionError, execution::SendableRecordBatchStream, logical_expr::LogicalPlan,

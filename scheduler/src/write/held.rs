@@ -1,7 +1,7 @@
 //! What the parts of a statement with DML in `WITH` leave in the scheduler until the last has run.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ids::TableId,
 };

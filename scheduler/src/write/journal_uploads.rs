@@ -1,15 +1,15 @@
 //! The call that has one executor upload its partitions of a table to their journals.
-use ancho_common::{
+use ancho_control::state::{ClusterState, Partition, Table};
+use ancho_core::{
     error::{Error, Result},
     node_calls::{self, decode, encode},
-    plan::channels::Channels,
     snapshot::{
         SnapshotLocation,
         journal_calls::{JournalPart, JournalUpload, Purpose, UPLOAD_CALL, UPLOAD_TIMEOUT, UploadedPart},
         names, pack,
     },
 };
-use ancho_control::state::{ClusterState, Partition, Table};
+use ancho_exec::plan::channels::Channels;
 
 /// A location as executors are told it.
 pub(crate) fn location_json(location: &SnapshotLocation) -> Result<String> {

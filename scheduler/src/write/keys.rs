@@ -1,7 +1,7 @@
 //! Finds repeated keys among the rows of one write.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::{
     array::{ArrayRef, BooleanArray, RecordBatch},
     buffer::NullBuffer,

@@ -1,8 +1,8 @@
 //! The conditions that keep a write from storing a string in an enum column which is no label of its type.
 use std::sync::Arc;
 
-use ancho_common::{error::Result, text_types::MarkedType};
 use ancho_control::state::ClusterState;
+use ancho_core::{error::Result, text_types::MarkedType};
 use ancho_planner::catalog::object_ids::labels;
 use arrow::datatypes::Schema;
 use datafusion::{common::DFSchema, execution::SessionState, physical_plan::PhysicalExpr, prelude::ident};

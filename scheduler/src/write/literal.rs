@@ -1,7 +1,7 @@
 //! `INSERT … VALUES` of constants needs no optimizer and no distributed plan, which would cost a single row more than storing it.
 use std::sync::Arc;
 
-use ancho_common::plan::{changes::WriteForm, write::WriteTarget};
+use ancho_exec::plan::{changes::WriteForm, write::WriteTarget};
 use arrow::{
     array::{ArrayRef, RecordBatch, RecordBatchOptions},
     compute::concat_batches,

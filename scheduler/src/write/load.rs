@@ -5,14 +5,14 @@
 //! replaces another one takes its place with that commit.
 use std::{future::Future, sync::Arc, time::Duration};
 
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    ids::TableId,
-    partition::limit::check_new_partitions,
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, NewTable, Outcome, Table},
+};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
+    partition::limit::check_new_partitions,
 };
 
 /// A table whose rows this scheduler brings. Dropped before its end, as when the client goes away, it is taken back.

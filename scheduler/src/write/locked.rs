@@ -1,11 +1,11 @@
 //! A commit waits while `LOCK TABLE` excludes the writers of one of its tables.
-use ancho_common::{
-    error::{Error, Result},
-    ids::TableId,
-};
 use ancho_control::state::{
     ClusterState, WriteRequest,
     locks::{Lock, LockChange},
+};
+use ancho_core::{
+    error::{Error, Result},
+    ids::TableId,
 };
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, TryFutureExt};

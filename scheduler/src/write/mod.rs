@@ -53,22 +53,22 @@ mod unsorted;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
-    error::{Condition, Error, Result},
-    ids::{PartitionId, TableId},
-    plan::{
-        changes::{KeyRule, WriteForm},
-        channels::Channels,
-        router::{SentRows, UnsentRows},
-        write::WriteTarget,
-    },
-};
 use ancho_control::{
     placement::growth::{self, GrowthPolicy},
     raft::RaftNode,
     state::{
         ClusterState, Dataset, PositionUpdate, StagedPart, Table, WriteRequest, lookup::still_loading, streams::Copies,
     },
+};
+use ancho_core::{
+    error::{Condition, Error, Result},
+    ids::{PartitionId, TableId},
+};
+use ancho_exec::plan::{
+    changes::{KeyRule, WriteForm},
+    channels::Channels,
+    router::{SentRows, UnsentRows},
+    write::WriteTarget,
 };
 use ancho_frontend::{caller::Caller, returned::not_kept};
 use ancho_planner::{
@@ -94,7 +94,7 @@ use self::{
     unique::{Scope, WrittenKeys},
 };
 
-pub(crate) use ancho_common::plan::fitting;
+pub(crate) use ancho_exec::plan::fitting;
 
 pub(super) use self::target::planned;
 pub(crate) use self::target::{check_takes_writes, fitted_to, in_columns, routes};
@@ -191,7 +191,7 @@ pub struct Writer {
     /// The types and sequences that a transaction sees, for rows that come without a plan.
     view: Option<Arc<ClusterState>>,
     /// Where the rest of an ingestion goes, once its table has gained partitions.
-    grown: Option<Arc<std::sync::OnceLock<ancho_common::partition::PartitionSpec>>>,
+    grown: Option<Arc<std::sync::OnceLock<ancho_core::partition::PartitionSpec>>>,
     /// See [`Self::filling_in_turn`].
     fills_in_turn: bool,
     /// Of a transaction with savepoints.
@@ -578,7 +578,7 @@ impl Writer {
             }
             self.commit(target, &sent, parts, (&commit, keys.as_ref()), &mut staged, caller).await
         };
-        let rows = ancho_common::trace::Span::child("commit").run(Box::pin(committing)).await?;
+        let rows = ancho_core::trace::Span::child("commit").run(Box::pin(committing)).await?;
         if commit.group.is_empty() && caller.may_repeat() && caller.returned().is_some() {
             self.check_first(target, caller, rows).await?;
         }

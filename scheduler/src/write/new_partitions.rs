@@ -5,7 +5,11 @@
 //! by the time its keys turn out to be too many is removed again.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{Command, Table},
+};
+use ancho_core::{
     error::{Condition, Error, Result},
     ids::{PartitionId, TableId},
     partition::{
@@ -13,10 +17,6 @@ use ancho_common::{
         limit::{MAX_PARTITIONS, check_new_partitions},
     },
     release::ClusterVersion,
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{Command, Table},
 };
 use ancho_planner::{attempt::Attempt, refusal::PlanResult, write::without_final_sort};
 use arrow::{

@@ -1,15 +1,15 @@
 //! The ingests, writes and transactions that a swap of their table's layout would abort.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_control::{
+    sessions::wait_until,
+    state::{ClusterState, relayout::RelayoutPhase},
+};
+use ancho_core::{
     clock::now_ms,
     error::{ErrorKind, Result},
     ids::TableId,
     node_calls::{NodeCalls, decode, encode},
-};
-use ancho_control::{
-    sessions::wait_until,
-    state::{ClusterState, relayout::RelayoutPhase},
 };
 use futures::StreamExt;
 use serde::{Deserialize, Serialize};

@@ -1,12 +1,12 @@
 //! `OPTIMIZE TABLE`: the owners rewrite the files of a table. No row and no version changes, so the log is not asked.
 use std::collections::HashMap;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Partition, Table};
+use ancho_core::{
     error::{Error, Result},
     rpc::EXPECTED_CLUSTERING,
     table_options::TableOptions,
 };
-use ancho_control::state::{ClusterState, Partition, Table};
 use ancho_proto::v1::{CompactPartition, CompactRequest};
 use futures::future::try_join_all;
 use tonic::{Request, metadata::MetadataValue};

@@ -3,19 +3,19 @@
 //! An entry has a key and no values. Entries are only appended, so writers of different keys never wait for each other.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
-    durability::{DURABILITY, REPLICAS},
-    error::{Condition, Error, ErrorKind, Result},
-    ids::TableId,
-    plan::changes::WriteForm,
-    spec::Writes,
-    table_options::SNAPSHOTS_LOCATION,
-};
 use ancho_control::{
     raft::submit::propose,
     sessions::wait_until,
     state::{ClusterState, Command, DeliveryReport, NewTable, Table, TableName},
 };
+use ancho_core::{
+    durability::{DURABILITY, REPLICAS},
+    error::{Condition, Error, ErrorKind, Result},
+    ids::TableId,
+    spec::Writes,
+    table_options::SNAPSHOTS_LOCATION,
+};
+use ancho_exec::plan::changes::WriteForm;
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::definition::new_table;
 use arrow::{

@@ -4,17 +4,17 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{ColumnSummary, CommittedPart, Partition, Protection, StagedPart, Table};
+use ancho_core::{
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, WriteId},
-    plan::{
-        router::{SentRows, UnsentRows},
-        write::WriteTarget,
-    },
     release::ClusterVersion,
     trace::{self, TraceContext},
 };
-use ancho_control::state::{ColumnSummary, CommittedPart, Partition, Protection, StagedPart, Table};
+use ancho_exec::plan::{
+    router::{SentRows, UnsentRows},
+    write::WriteTarget,
+};
 use ancho_proto::v1::{
     CommittedVersion, DiscardRequest, PrepareRequest, PublishPartition, PublishRequest, RebasePartition, RebaseRequest,
     SealPartition, SealReply, SealRequest, TransactionPart, executor_client::ExecutorClient,

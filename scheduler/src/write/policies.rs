@@ -3,12 +3,13 @@
 //! The rows pass through the scheduler for that, after identities and generated columns have their values.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, policies::PolicyCommand};
+use ancho_core::{
     error::{Error, Result},
-    plan::{changes::WriteForm, row_ids},
+    row_ids,
     tree::Tree,
 };
-use ancho_control::state::{ClusterState, Table, policies::PolicyCommand};
+use ancho_exec::plan::changes::WriteForm;
 use ancho_planner::{
     attempt::Attempt,
     catalog::{policies::WriteRules, time_zone},

@@ -1,7 +1,7 @@
 //! How far the change streams that this scheduler writes have come. It is newer than their replicated positions.
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use ancho_common::ids::TableId;
+use ancho_core::ids::TableId;
 use parking_lot::Mutex;
 
 /// After so long without a measurement, as during a long commit, any changes may have arrived.

@@ -2,10 +2,14 @@
 //! table promises that. The commit is refused unless they are there.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::{
+    sessions::unserved,
+    state::{Checkpoint, ClusterState, Partition, Protection, StagedPart, Table, Uploaded},
+};
+use ancho_core::{
     error::{Error, Result},
     ids::{ExecutorId, PartitionId},
-    plan::{router::Route, write::WriteTarget},
+    partition::route::Route,
     release::ClusterVersion,
     snapshot::{
         SnapshotLocation, StoredObject,
@@ -14,10 +18,7 @@ use ancho_common::{
     },
     trace,
 };
-use ancho_control::{
-    sessions::unserved,
-    state::{Checkpoint, ClusterState, Partition, Protection, StagedPart, Table, Uploaded},
-};
+use ancho_exec::plan::write::WriteTarget;
 use ancho_frontend::caller::Caller;
 use ancho_proto::v1::{self as proto, JournalRequest, ReplicateRequest};
 use futures::future::join;

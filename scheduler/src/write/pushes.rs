@@ -1,11 +1,11 @@
 //! The requests with change events that this scheduler holds: a bound on their size, and one at a time for each table.
 use std::{collections::HashMap, fmt, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     error::{Condition, Error, Result},
     ids::TableId,
 };
-use ancho_control::state::ClusterState;
 use ancho_sources::push::Decoder;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 

@@ -1,6 +1,6 @@
 //! Errors of work on a table that another session has replaced.
-use ancho_common::error::{Error, ErrorKind};
 use ancho_control::state::Table;
+use ancho_core::error::{Error, ErrorKind};
 use ancho_frontend::caller::Caller;
 
 use super::Writer;

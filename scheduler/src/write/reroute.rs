@@ -3,11 +3,6 @@
 //! A suspicion alone ends no write, and a proposed commit is never ended.
 use std::{borrow::Cow, collections::BTreeSet, time::Duration};
 
-use ancho_common::{
-    error::{Error, ErrorKind},
-    ids::{ExecutorId, PartitionId},
-    plan::changes::WriteForm,
-};
 use ancho_control::{
     placement::{
         PlacementPolicy,
@@ -16,6 +11,11 @@ use ancho_control::{
     sessions::wait_until,
     state::{ClusterState, Table},
 };
+use ancho_core::{
+    error::{Error, ErrorKind},
+    ids::{ExecutorId, PartitionId},
+};
+use ancho_exec::plan::changes::WriteForm;
 use ancho_planner::refusal::PlanError;
 use futures::future::BoxFuture;
 use tokio::time::Instant;

@@ -8,17 +8,17 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     error::Result,
     ids::{PartitionId, WriteId},
-    plan::{
-        changes::KeyRule,
-        router::{SentRows, UnsentRows},
-        write::WriteTarget,
-    },
     release::ClusterVersion,
 };
-use ancho_control::state::ClusterState;
+use ancho_exec::plan::{
+    changes::KeyRule,
+    router::{SentRows, UnsentRows},
+    write::WriteTarget,
+};
 use ancho_planner::distribute::topology::StagedWrites;
 use ancho_proto::v1::TransactionPart;
 use futures::future::join_all;

@@ -1,18 +1,18 @@
 //! Sends the rows of a write to their owners: from the tasks that produce them, or through this scheduler.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
-    plan::{
-        changes::{KeyRule, WriteForm},
-        router::{RowRouter, SentRows, UnsentRows},
-        row_checks::KeyList,
-        small_batches::always_concatenated,
-        write::{WriteTarget, decode_keys, decode_sent},
-    },
 };
-use ancho_control::state::Table;
+use ancho_exec::plan::{
+    changes::{KeyRule, WriteForm},
+    router::{RowRouter, SentRows, UnsentRows},
+    row_checks::KeyList,
+    small_batches::always_concatenated,
+    write::{WriteTarget, decode_keys, decode_sent},
+};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult, write::without_final_sort};
 use arrow::array::RecordBatch;

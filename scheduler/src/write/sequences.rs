@@ -1,7 +1,6 @@
 //! Takes values from the counter of a sequence, for a column or for `nextval`.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, ErrorKind, Refinement, Result};
 use ancho_control::{
     raft::submit::propose_any,
     state::{
@@ -9,6 +8,7 @@ use ancho_control::{
         FoundSequence, Outcome, Sequence, Table,
     },
 };
+use ancho_core::error::{Error, ErrorKind, Refinement, Result};
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, options::PlanOptions};
 use arrow::{
     array::{ArrayRef, AsArray},

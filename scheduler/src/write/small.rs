@@ -1,10 +1,10 @@
 //! The writes of short paths, without a plan: one call per owner, one entry of the log, and the answer before the owners
 //! are told. Small inserts of several requests are one write.
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, WriteRequest, lookup::still_loading};
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     release::ClusterVersion,
 };
-use ancho_control::state::{ClusterState, Table, WriteRequest, lookup::still_loading};
 use ancho_frontend::caller::Caller;
 use arrow::array::RecordBatch;
 use datafusion::execution::SendableRecordBatchStream;

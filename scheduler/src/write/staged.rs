@@ -1,11 +1,9 @@
 //! A write that ends before its commit leaves nothing behind.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
-    ids::{TableId, WriteId},
-    plan::write::WriteTarget,
-};
 use ancho_control::state::{ClusterState, Executor};
+use ancho_core::ids::{TableId, WriteId};
+use ancho_exec::plan::write::WriteTarget;
 use futures::future::join_all;
 
 use super::Writer;

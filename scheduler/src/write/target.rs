@@ -1,31 +1,30 @@
 //! What a write is aimed at, and the plan that brings its rows there. Functions of the state.
 use std::sync::Arc;
 
-use ancho_common::{
-    alter::uncommitted,
-    calendar::precision::Precision,
-    dialect::Declared,
-    error::{Error, Result},
-    functions::{dates::rounded_to, json, uuids::cast_to_uuid},
-    ids::{TableId, WriteId},
-    partition::PartitionSpec,
-    plan::{
-        changes::{UpdateForm, WriteForm},
-        router::Route,
-        row_checks::RowChecks,
-        row_ids::PARTITION_COLUMN,
-        write::WriteTarget,
-    },
-    spec::Writes,
-    text_types::TextType,
-    tree::{PlanTree, Tree},
-};
 use ancho_control::{
     placement::keyless::routing,
     sessions::unserved,
     state::{ClusterState, Partition, Table, read_only},
 };
+use ancho_core::{
+    alter::uncommitted,
+    calendar::precision::Precision,
+    dialect::Declared,
+    error::{Error, Result},
+    ids::{TableId, WriteId},
+    partition::{PartitionSpec, route::Route},
+    row_ids::PARTITION_COLUMN,
+    spec::Writes,
+    text_types::TextType,
+    tree::{PlanTree, Tree},
+};
+use ancho_exec::plan::{
+    changes::{UpdateForm, WriteForm},
+    row_checks::RowChecks,
+    write::WriteTarget,
+};
 use ancho_planner::{catalog::federation::stored_table, write::WriteNode};
+use ancho_semantics::functions::{dates::rounded_to, json, uuids::cast_to_uuid};
 use arrow::datatypes::{FieldRef, Schema};
 use datafusion::{
     common::{

@@ -1,7 +1,7 @@
 //! Expressions as the SQL text that the cluster state keeps, and the columns that they name.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Error, Result},
     walk::walk_expressions_mut,
@@ -11,7 +11,7 @@ use datafusion::logical_expr::sqlparser::ast::{Expr, Ident, SetExpr};
 
 /// Text that parses as the same expression.
 pub(crate) fn to_sql(expr: &Expr) -> String {
-    ancho_common::table_options::aggregates::to_sql(expr.clone())
+    ancho_core::table_options::aggregates::to_sql(expr.clone())
 }
 
 /// A stored expression for use inside a statement, whose dialect must not apply to it.

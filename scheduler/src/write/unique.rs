@@ -5,19 +5,19 @@
 //! another write comes first, the commit is refused as outdated, and the query runs again after the rebase.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, ColumnSummary, CommittedPart, Constraint, ConstraintKind, Partition, StagedPart, Table,
+};
+use ancho_core::{
     alter::uncommitted,
     compute::workload::Workload,
     error::{Error, Result},
     ids::PartitionId,
     partition::Partitioner,
-    plan::{router::SentRows, row_checks::KeyList, write::WriteTarget},
     release::ClusterVersion,
     spec::settings::keeps_repeats,
 };
-use ancho_control::state::{
-    ClusterState, ColumnSummary, CommittedPart, Constraint, ConstraintKind, Partition, StagedPart, Table,
-};
+use ancho_exec::plan::{router::SentRows, row_checks::KeyList, write::WriteTarget};
 use ancho_planner::distribute::topology::StagedWrites;
 use arrow::datatypes::Schema;
 

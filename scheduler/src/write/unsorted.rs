@@ -1,10 +1,10 @@
 //! Decides whether a write whose sort has run out of memory or disk may go on without it.
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     error::{Error, ErrorKind, Refinement, Result},
-    plan::{changes::KeyRule, write::WriteTarget},
     spec::settings::{TIME_COLUMN, keeps_repeats},
 };
-use ancho_control::state::Table;
+use ancho_exec::plan::{changes::KeyRule, write::WriteTarget};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
     attempt::Attempt,

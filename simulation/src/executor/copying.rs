@@ -2,7 +2,7 @@
 //! version, again when there is a newer one, until the partition is taken over.
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::ids::PartitionId;
+use ancho_core::ids::PartitionId;
 use ancho_executor::{
     copy::CopyWanted,
     host::{Assignment, Assignments, Duty},

@@ -1,11 +1,11 @@
 //! Partitions of a simulated executor: the glue between its disk and the real rules, step by step as the host does it.
 use std::collections::{BTreeSet, btree_map::Entry};
 
-use ancho_common::{
+use ancho_control::state::{Checkpoint, Uploaded};
+use ancho_core::{
     error::ErrorKind,
     ids::{PartitionId, WriteId},
 };
-use ancho_control::state::{Checkpoint, Uploaded};
 use ancho_executor::host::{
     Assignment, Assignments, Duty, Wanted,
     tenure::{Fit, Standing},

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::ids::PartitionId;
+use ancho_core::ids::PartitionId;
 use ancho_executor::{
     host::{
         assigned::Assigned,

@@ -1,7 +1,7 @@
 //! What the model of data files sees of an executor's process.
 use std::time::Instant;
 
-use ancho_common::ids::PartitionId;
+use ancho_core::ids::PartitionId;
 
 use super::Executor;
 

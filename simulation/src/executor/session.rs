@@ -1,7 +1,7 @@
 //! The executor's end of a session.
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::release::{ClusterVersion, VersionRange};
+use ancho_core::release::{ClusterVersion, VersionRange};
 use ancho_executor::{
     host::assigned::Pieces,
     session::{Reporter, Unacknowledged},

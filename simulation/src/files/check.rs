@@ -1,5 +1,5 @@
 //! The check `FILES`: whatever a reader can reach exists.
-use ancho_common::ids::PartitionId;
+use ancho_core::ids::PartitionId;
 use uuid::Uuid;
 
 use super::{Env, File, Files};

@@ -20,14 +20,14 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
-    durability::Durability,
-    ids::{PartitionId, WriteId},
-    snapshot::{SnapshotStore, names, store::Listed},
-};
 use ancho_control::{
     collector::STORED_FILES,
     state::{Checkpoint, ClusterState, Journal, JournalEntry},
+};
+use ancho_core::{
+    durability::Durability,
+    ids::{PartitionId, WriteId},
+    snapshot::{SnapshotStore, names, store::Listed},
 };
 use futures::FutureExt;
 use object_store::{memory::InMemory, path::Path};

@@ -6,15 +6,15 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_control::{
+    collector::{ClusterView, Report, Roots, STORED_FILES, Sweep},
+    state::{ClusterState, Executor, Liveness},
+};
+use ancho_core::{
     cold_tier::ColdUsage,
     error::{Error, Result},
     ids::{ExecutorId, PartitionId},
     snapshot::{SnapshotStore, store::Listed},
-};
-use ancho_control::{
-    collector::{ClusterView, Report, Roots, STORED_FILES, Sweep},
-    state::{ClusterState, Executor, Liveness},
 };
 use async_trait::async_trait;
 use futures::{FutureExt, StreamExt, channel::oneshot, future::BoxFuture, stream};

@@ -1,12 +1,12 @@
 //! What an executor tells a sweep, as `host/cold/usage.rs` does. Most holds are removed here.
 use std::collections::BTreeSet;
 
-use ancho_common::{
+use ancho_control::state::Executor;
+use ancho_core::{
     cold_tier::ColdUsage,
     error::{Error, Result},
     ids::PartitionId,
 };
-use ancho_control::state::Executor;
 
 use super::{Env, File, Files, key_of};
 use crate::{executor::Role, fence::Fence, message::Node};

@@ -1,7 +1,7 @@
 //! What an executor does with its data files in the background. The product's plan chooses what to evict and to fill.
 use std::{collections::BTreeSet, time::Duration};
 
-use ancho_common::ids::PartitionId;
+use ancho_core::ids::PartitionId;
 use ancho_executor::host::disk_cache::plan::{CachedFile, Candidate, plan};
 use rand::{Rng, seq::IndexedRandom};
 use uuid::Uuid;

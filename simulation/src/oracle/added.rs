@@ -3,8 +3,8 @@
 //! A placeholder travels in their place. The oracle keeps the command by its request ID, and the outcome by its revision.
 use std::collections::BTreeMap;
 
-use ancho_common::{ids::RequestId, release::ClusterVersion};
 use ancho_control::state::{AnyCommand, AnyOutcome, AnyRequest, AnyResponse, Command, Outcome, Request, Response};
+use ancho_core::{ids::RequestId, release::ClusterVersion};
 
 #[derive(Debug, Default)]
 pub(crate) struct Added {
@@ -56,8 +56,8 @@ impl Added {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::ids::TableId;
     use ancho_control::state::{AnyWrapper, WriteRequest};
+    use ancho_core::ids::TableId;
 
     use super::*;
 

@@ -1,15 +1,15 @@
 //! The checks `SERIAL`, `SCHEMA`, `POSITION`, `OUTBOX`, `LAYOUT`, `REPLICA` and `VERSION`, against the model's rows.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{
+    AnyCommand, ClusterState, Command, Outcome, Partition, ReplicaChange, Response, Schema, Table,
+    relayout::{RelayoutChange, RelayoutStep},
+};
+use ancho_core::{
     error::ErrorKind,
     ids::{ExecutorId, TableId, WriteId},
     partition::PartitionKey,
     release::{ClusterVersion, Release},
-};
-use ancho_control::state::{
-    AnyCommand, ClusterState, Command, Outcome, Partition, ReplicaChange, Response, Schema, Table,
-    relayout::{RelayoutChange, RelayoutStep},
 };
 
 use super::Oracle;

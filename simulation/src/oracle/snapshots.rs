@@ -1,11 +1,11 @@
 //! The checks `PUBLISH`, `SNAPSHOT` and `RESTORE`: what goes into the store, and what comes back.
-use ancho_common::{
-    ids::{PartitionId, TableId},
-    snapshot::Head,
-};
 use ancho_control::{
     sessions::assignments::assignments,
     state::{Partition, PublishedSnapshot},
+};
+use ancho_core::{
+    ids::{PartitionId, TableId},
+    snapshot::Head,
 };
 
 use super::Oracle;

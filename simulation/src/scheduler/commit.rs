@@ -1,13 +1,13 @@
 //! The calls and timers of a write. From its prepared parts on, the product's `Coordinator` decides.
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    ids::PartitionId,
-};
 use ancho_control::{
     commit::{Round, Step, behind},
     state::{Command, CommittedPart, NewPartition, Outcome},
+};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    ids::PartitionId,
 };
 use rand::{Rng, seq::IteratorRandom};
 

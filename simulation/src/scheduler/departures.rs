@@ -1,11 +1,11 @@
 //! Hand-overs of executors that were asked to stop, and their end, as the leader carries them out.
 use std::{collections::BTreeSet, time::Duration};
 
-use ancho_common::ids::ExecutorId;
 use ancho_control::{
     placement::{PlacementPolicy, departures},
     state::{AddedCommand, AnyCommand, DepartureChange},
 };
+use ancho_core::ids::ExecutorId;
 
 use super::{Scheduler, Then};
 use crate::context::Context;

@@ -1,8 +1,8 @@
 //! What schedulers begin without a client: CDC and write-back.
 use std::sync::{Arc, LazyLock};
 
-use ancho_common::spec::ClusterSpec;
 use ancho_control::state::{Command, Dataset, TableName};
+use ancho_core::spec::ClusterSpec;
 use rand::{Rng, seq::IteratorRandom};
 
 use super::{Scheduler, Then, statement::new_table, write::Job};

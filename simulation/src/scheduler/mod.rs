@@ -20,7 +20,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::ids::{ExecutorId, PartitionId};
 use ancho_control::{
     placement::{self, PlacementPolicy},
     sessions::{
@@ -32,6 +31,7 @@ use ancho_control::{
     },
     state::{AnyCommand, ClusterState, Command},
 };
+use ancho_core::ids::{ExecutorId, PartitionId};
 
 use self::{
     index::{AfterIndex, Asked},

@@ -1,13 +1,13 @@
 //! Moves of partitions, as the leader's background loop carries them on, and an operator who asks for some.
 use std::time::Duration;
 
-use ancho_common::{
-    ids::{ExecutorId, PartitionId},
-    release::{ClusterVersion, Release},
-};
 use ancho_control::{
     placement::{PlacementPolicy, moves},
     state::{Command, NewMove},
+};
+use ancho_core::{
+    ids::{ExecutorId, PartitionId},
+    release::{ClusterVersion, Release},
 };
 use rand::{Rng, seq::IndexedRandom};
 use tokio::time::Instant as WatchInstant;

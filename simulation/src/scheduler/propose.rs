@@ -2,11 +2,11 @@
 //! is known or time is up.
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::ids::{ExecutorId, RequestId};
 use ancho_control::{
     placement,
     state::{AnyCommand, AnyRequest, ClusterState, Command, Request, Response},
 };
+use ancho_core::ids::{ExecutorId, RequestId};
 use rand::Rng;
 
 use super::{Scheduler, Waiting};

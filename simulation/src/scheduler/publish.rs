@@ -2,7 +2,8 @@
 //! scheduler may begin one, and stall between any two steps for longer than its lease lasts.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{Command, Outcome as Applied, PublishedSnapshot, Response, SnapshotPart, Table};
+use ancho_core::{
     error::Result,
     ids::{PartitionId, TableId},
     snapshot::{
@@ -10,7 +11,6 @@ use ancho_common::{
         change::{ATTEMPTS, Change, Step, step},
     },
 };
-use ancho_control::state::{Command, Outcome as Applied, PublishedSnapshot, Response, SnapshotPart, Table};
 use rand::{Rng, seq::IteratorRandom};
 use uuid::Uuid;
 

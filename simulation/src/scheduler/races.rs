@@ -1,9 +1,9 @@
 //! Provokes races that random faults produce too rarely.
-use ancho_common::{
+use ancho_control::state::{Command, ReplicaChange};
+use ancho_core::{
     alter::ColumnChange,
     ids::{PartitionId, WriteId},
 };
-use ancho_control::state::{Command, ReplicaChange};
 use arrow::datatypes::{DataType, Field};
 use rand::{
     Rng,

@@ -2,11 +2,11 @@
 //! keep an outdated copy out.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{ids::TableId, partition::PartitionSpec};
 use ancho_control::state::{
     Command, Outcome as Applied, Response,
     relayout::{RelayoutChange, RelayoutStep},
 };
+use ancho_core::{ids::TableId, partition::PartitionSpec};
 use rand::{Rng, seq::IteratorRandom};
 
 use super::{

@@ -4,7 +4,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::release::VersionRange;
 use ancho_control::{
     sessions::{
         assignments::assignments,
@@ -15,6 +14,7 @@ use ancho_control::{
     },
     state::ClusterState,
 };
+use ancho_core::release::VersionRange;
 use ancho_proto::v1::{Beat, session_down::Body};
 use tokio::time::Instant as LedgerInstant;
 

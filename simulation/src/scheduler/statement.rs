@@ -4,14 +4,14 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Command, Executor, NewPartition, NewTable, Partition, Schema, Table, TableName,
+};
+use ancho_core::{
     error::{Error, ErrorKind},
     ids::{PartitionId, TableId},
     partition::{PartitionKey, PartitionSpec},
     release::ClusterVersion,
-};
-use ancho_control::state::{
-    ClusterState, Command, Executor, NewPartition, NewTable, Partition, Schema, Table, TableName,
 };
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema};
 use rand::{Rng, seq::IndexedRandom};

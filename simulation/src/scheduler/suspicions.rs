@@ -4,11 +4,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::ids::ExecutorId;
 use ancho_control::placement::{
     PlacementPolicy,
     failover::{Cause, Quarantine, Suspicion, drop_replicas},
 };
+use ancho_core::ids::ExecutorId;
 use rand::Rng;
 
 use super::{Scheduler, Then};

@@ -4,16 +4,16 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
-    durability::Durability,
-    ids::{PartitionId, TableId, WriteId},
-    release::ClusterVersion,
-};
 use ancho_control::{
     commit::{Attachments, Coordinator, read_versions},
     state::{
         ClusterState, Command, Partition, PositionUpdate, Protection, StagedPart, Table, TransactionPart, WriteRequest,
     },
+};
+use ancho_core::{
+    durability::Durability,
+    ids::{PartitionId, TableId, WriteId},
+    release::ClusterVersion,
 };
 use rand::{Rng, seq::IteratorRandom};
 

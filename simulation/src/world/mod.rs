@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{ids::ExecutorId, release::ClusterVersion};
+use ancho_core::{ids::ExecutorId, release::ClusterVersion};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
 use self::event::{Due, Event};

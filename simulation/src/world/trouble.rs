@@ -1,8 +1,8 @@
 //! Faults as they strike the processes and the network, and their end.
 use std::time::Duration;
 
-use ancho_common::ids::ExecutorId;
 use ancho_control::placement::departures;
+use ancho_core::ids::ExecutorId;
 use rand::{Rng, seq::IteratorRandom};
 
 use super::{Running, World, event::Event};

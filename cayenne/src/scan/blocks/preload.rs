@@ -15,7 +15,6 @@ impl Partition {
     ///
     /// # Errors
     /// Those of [`pin`](Self::pin).
-    #[doc(hidden)]
     pub fn cached_columns(&self) -> Result<Vec<(Uuid, Vec<usize>)>> {
         let pin = self.pin(None)?;
         let table = &pin.view().schema;
@@ -31,7 +30,6 @@ impl Partition {
     ///
     /// # Errors
     /// Those of a scan.
-    #[doc(hidden)]
     pub async fn preload(&self, cached: &[(Uuid, Vec<usize>)]) -> Result<()> {
         let pin = self.pin(None)?;
         let count = pin.view().schema.columns();

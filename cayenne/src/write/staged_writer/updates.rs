@@ -196,7 +196,6 @@ impl Updates {
     }
 }
 
-#[doc(hidden)]
 impl StagedWriter {
     /// Says, before the first update, that the write's files go to a replica or a journal. Those get a derived file whole, so
     /// it takes more updated rows for one to pay.

@@ -2,7 +2,7 @@
 use std::path::PathBuf;
 
 use ancho_benchmarks::outln;
-use ancho_scheduler::sessions::scale::{self, Size};
+use ancho_control::sessions::scale::{self, Size};
 use clap::builder::RangedU64ValueParser;
 
 use super::suite::write_file;

@@ -1,7 +1,7 @@
 //! Reads the Prometheus counters of a cluster's nodes.
 use std::{fs, path::Path};
 
-use ancho_common::tls::http_client_builder;
+use ancho_core::tls::http_client_builder;
 use anyhow::Context;
 
 /// The sum of a counter over its labels and these `/metrics` URLs.

@@ -10,7 +10,8 @@ use ancho_benchmarks::{
     runner::{DuckDbEngine, SqlEngine, SuiteOptions, Workload, record, stored_bytes},
     tpch::{Table, parquet::write_part, schema::create_table_sql},
 };
-use ancho_common::{disk::Disk, plan::host::VERSION_RETENTION};
+use ancho_core::disk::Disk;
+use ancho_exec::plan::host::VERSION_RETENTION;
 use anyhow::{Context, ensure};
 use tempfile::TempDir;
 

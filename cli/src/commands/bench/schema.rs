@@ -7,7 +7,7 @@ use ancho_benchmarks::{
     outln,
     runner::FlightSqlEngine,
 };
-use ancho_common::identity::Secret;
+use ancho_core::identity::Secret;
 
 use super::{Cluster, OutputArgs, at_most, conditions::program, cores, stop_cluster, suite::engine_of, until_signal};
 use crate::{

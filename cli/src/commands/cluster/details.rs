@@ -1,5 +1,5 @@
 //! The fields of the reply to `ancho.cluster_status` that the released `ClusterStatus` cannot get.
-use ancho_common::disk::Disk;
+use ancho_core::disk::Disk;
 use serde::Deserialize;
 
 use super::protection::Protection;

@@ -5,7 +5,7 @@ use std::{
     os::fd::AsFd,
 };
 
-use ancho_common::identity::Secret;
+use ancho_core::identity::Secret;
 use anyhow::{Context, ensure};
 use nix::sys::termios::{LocalFlags, SetArg, SpecialCharacterIndices, tcgetattr, tcsetattr};
 

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::machine::DefaultMemory;
+use ancho_core::machine::DefaultMemory;
 use ancho_executor::{Executor, ExecutorHandle, ExecutorOptions};
 use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions};
 use anyhow::{Context, bail};

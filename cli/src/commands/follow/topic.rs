@@ -5,7 +5,7 @@ use std::{
     path::{self, Path},
 };
 
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 use anyhow::Context;
 use serde::Deserialize;
 use serde_json::json;

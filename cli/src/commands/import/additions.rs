@@ -1,16 +1,14 @@
 //! `--add-columns`: the columns and struct fields that the files have and the table lacks.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_connectors::file::{SplitReader, Splits};
+use ancho_core::{
     convert::{match_names, type_name},
     error::{Error, Result},
     source::FileFormat,
     sql_text::quoted_identifier,
 };
-use ancho_connectors::{
-    Columns,
-    file::{SplitReader, Splits, made_up_for},
-};
+use ancho_files::{Columns, made_up_for};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, TimeUnit};
 use futures::TryStreamExt;
 

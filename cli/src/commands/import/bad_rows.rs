@@ -5,8 +5,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::{error::Error, source::Location};
-use ancho_connectors::file::{BadRow, Sieve, text_files};
+use ancho_connectors::file::text_files;
+use ancho_core::{error::Error, source::Location};
+use ancho_files::{BadRow, Sieve};
 use anyhow::{Context, bail, ensure};
 use serde_json::json;
 

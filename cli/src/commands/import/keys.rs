@@ -1,7 +1,7 @@
 //! Counts the rows that a primary key would replace, for `--dry-run`.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     row_hash::{RowHash, RowHasher},
     text_types::normalized,

@@ -20,12 +20,11 @@ use std::{
     time::Instant,
 };
 
-use ancho_common::error::{Error, ErrorKind};
-use ancho_connectors::{
-    Columns,
-    file::{Sieve, Splits},
-};
-use ancho_scheduler::{ingested_table, state::TableName};
+use ancho_connectors::file::Splits;
+use ancho_control::state::TableName;
+use ancho_core::error::{Error, ErrorKind};
+use ancho_files::{Columns, Sieve};
+use ancho_scheduler::ingested_table;
 use anyhow::{Context, bail, ensure};
 use arrow::datatypes::{FieldRef, Schema};
 use arrow_flight::sql::{CommandStatementIngest, TableDefinitionOptions, TableExistsOption, TableNotExistOption};

@@ -1,7 +1,7 @@
 //! The flags that say how files are read, and their names in datasets, which the readers' errors use.
 use std::path::Path;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     parameters::Flags,
     source::{FileFormat, SourceSpec},

@@ -5,7 +5,7 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
-use ancho_common::source::{
+use ancho_core::source::{
     FileFormat, Location, SourceSpec,
     data_format::{Format, is_geojson_name},
 };

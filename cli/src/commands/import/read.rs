@@ -1,8 +1,8 @@
 //! Reads splits in parallel, and returns their rows in the order of the files.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
 use ancho_connectors::file::SplitReader;
+use ancho_core::error::{Error, Result};
 use arrow::array::RecordBatch;
 use datafusion::common::runtime::SpawnedTask;
 use futures::{StreamExt, TryStreamExt, future, stream, stream::BoxStream};

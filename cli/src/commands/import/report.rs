@@ -1,7 +1,7 @@
 //! What an import says of its decisions.
 use std::io::{self, Write};
 
-use ancho_common::{calendar::infinity, error::Result};
+use ancho_core::{calendar::infinity, error::Result};
 use arrow::{array::RecordBatch, datatypes::Schema, util::display::FormatOptions};
 use comfy_table::Table;
 use futures::{TryStreamExt, stream::BoxStream};

@@ -1,9 +1,9 @@
 //! Rows into a table by Flight SQL bulk ingestion, as one write.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     ipc::string_views,
 };
-use ancho_scheduler::frontend::ingest_options::END_MARKER;
+use ancho_frontend::ingest_options::END_MARKER;
 use arrow::{array::RecordBatch, buffer::Buffer, datatypes::SchemaRef};
 use arrow_flight::{
     FlightData, FlightDescriptor,

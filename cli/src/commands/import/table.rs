@@ -1,20 +1,20 @@
 //! The table that an import writes: its name, its columns and its layout.
 use std::{path::Path, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     calendar::precision::Precision,
     convert::find_name,
     error::{Error, ErrorKind, Result},
-    functions::json,
     source::data_format::{Format, is_geojson_name},
     spec::settings,
     sql_text::{Scanner, quoted_identifier, significant},
     text_types::{MarkedType, TextType},
 };
-use ancho_scheduler::frontend::{
+use ancho_frontend::{
     edge::edge_type,
     ingest_options::{SQL_TYPE, TableLayout},
 };
+use ancho_semantics::functions::json;
 use arrow::{
     array::{AsArray, RecordBatch},
     datatypes::{DataType, Field, FieldRef, Int64Type, Schema, SchemaRef},

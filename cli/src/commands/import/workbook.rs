@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::convert::spelling;
+use ancho_core::convert::spelling;
 use anyhow::{Context, bail, ensure};
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx};

@@ -24,16 +24,12 @@ use tonic::Code;
 use variant::Variant;
 
 pub use condition::Condition;
-#[doc(hidden)]
 pub use in_message::culprit::Culprit;
 pub use in_message::files::{is_corrupt_parquet, is_file_changed};
 pub use panics::panic_text;
-#[doc(hidden)]
 pub use refinement::Refinement;
-#[doc(hidden)]
 pub use spelling::is_misspelling;
 pub use stores::store_kind;
-#[doc(hidden)]
 pub use texts::questions::server_selection_cause;
 pub use texts::{
     library_phrases,
@@ -42,7 +38,6 @@ pub use texts::{
 };
 
 /// How to avoid that a decimal overflows.
-#[doc(hidden)]
 pub const DECIMAL_ADVICE: &str = "cast the values to DOUBLE or to a smaller scale";
 
 /// What went wrong, as far as the caller's next step depends on it.

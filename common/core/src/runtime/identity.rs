@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 pub const ADMIN: &str = "admin";
 
 /// How the names of the users of JWTs begin.
-#[doc(hidden)]
 pub const JWT_PREFIX: &str = "jwt:";
 
 /// What a user may do everywhere. Each role includes the ones before it.
@@ -36,7 +35,6 @@ pub struct Identity {
 }
 
 /// The roles that a JWT names follow the ID, each after a line break. No name has one.
-#[doc(hidden)]
 impl Identity {
     /// The same user as a member of these roles.
     #[must_use]

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 /// A fresh ID of a statement or request, as text. Those of one process ascend.
-#[doc(hidden)]
 #[must_use]
 pub fn new_statement_id() -> Arc<str> {
     let mut buffer = Uuid::encode_buffer();

@@ -39,7 +39,6 @@ impl DefaultMemory {
 }
 
 /// The resident memory of this process; `None` on systems without `/proc`.
-#[doc(hidden)]
 #[must_use]
 pub fn resident_bytes() -> Option<u64> {
     size_in(&fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")
@@ -96,14 +95,12 @@ pub fn spill_limit(dir: &Path) -> u64 {
 }
 
 /// The bytes of the files below a directory. Blocks; what cannot be read does not count.
-#[doc(hidden)]
 #[must_use]
 pub fn directory_bytes(dir: &Path) -> u64 {
     directory_bytes_up_to(dir, u64::MAX)
 }
 
 /// The same, but at most `limit`, at which the walk ends.
-#[doc(hidden)]
 #[must_use]
 pub fn directory_bytes_up_to(dir: &Path, limit: u64) -> u64 {
     unseen_bytes(dir, limit, &mut HashSet::new())
@@ -127,7 +124,6 @@ fn unseen_bytes(dir: &Path, limit: u64, seen: &mut HashSet<(u64, u64)>) -> u64 {
 }
 
 /// `4GiB`, `512MiB`, `2GB`; a bare number counts bytes.
-#[doc(hidden)]
 pub fn parse_size(text: &str) -> Result<u64, String> {
     let wrong = || format!("`{text}` is not a size: write for example 512MiB or 4GiB");
     let trimmed = text.trim();

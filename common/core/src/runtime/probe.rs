@@ -10,14 +10,11 @@ use tonic::{Status, transport::Channel};
 /// The node call that asks an executor which of a list of URLs do not answer it.
 pub const UNREACHABLE_CALL: &str = "Unreachable";
 /// The node call that an executor answers with its name.
-#[doc(hidden)]
 pub const NAME_CALL: &str = "Name";
 /// The node call of a stopping executor to a scheduler. It takes the executor's ID, its incarnation, and whether its
 /// partitions may be moved now. It answers whether there is more to wait for.
-#[doc(hidden)]
 pub const HAND_OVER_CALL: &str = "HandOver";
 /// The node call that asks a scheduler which of a list of partitions may still go back to the executor that handed them over.
-#[doc(hidden)]
 pub const BORROWED_CALL: &str = "BorrowedPartitions";
 /// The node call with which a new leader tells an executor its URL.
 pub const LEADER_CALL: &str = "Leader";

@@ -9,9 +9,7 @@ use std::{
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
-#[doc(hidden)]
 pub use self::handles::Handles;
-#[doc(hidden)]
 pub use self::tables::{TableNames, show_tables};
 use self::tables::{TableRecorder, listed};
 use crate::runtime::error::{Error, Result};
@@ -39,7 +37,6 @@ pub fn install() -> Result<PrometheusHandle> {
 ///
 /// # Errors
 /// As [`install`].
-#[doc(hidden)]
 pub fn start() -> Result<()> {
     shared().map(drop)
 }
@@ -64,7 +61,6 @@ fn installed() -> Option<&'static Arc<TableRecorder>> {
 }
 
 /// The Prometheus text of the process, without the series of tables that are gone.
-#[doc(hidden)]
 #[must_use]
 pub fn render() -> String {
     installed().map(|recorder| recorder.render(Some(&listed()))).unwrap_or_default()
@@ -76,7 +72,6 @@ pub(crate) fn render_last() -> String {
 }
 
 /// The duty that folds histograms and removes the series of dropped tables, if the process has a recorder.
-#[doc(hidden)]
 pub async fn fold_histograms() {
     while let Some(recorder) = installed() {
         recorder.maintain(&listed(), Instant::now());

@@ -19,11 +19,11 @@ impl ClusterVersion {
     /// Adds the cluster version itself, membership changes and restores from the object store.
     pub const V2: Self = Self(2);
     /// Adds journals for all tables, undo, file privileges, and identity and generated columns.
-    #[doc(hidden)]
     pub const V3: Self = Self(3);
     /// Adds the history of table names, and revocations that reach dropped tables.
-    #[doc(hidden)]
     pub const V4: Self = Self(4);
+    /// Release 0.4.0.
+    pub const V5: Self = Self(5);
 }
 
 impl Default for ClusterVersion {
@@ -84,7 +84,7 @@ static CURRENT: OnceLock<Release> = OnceLock::new();
 impl Release {
     /// The release that this source tree builds.
     pub const BUILT: Self =
-        Self { cluster_versions: VersionRange { min: ClusterVersion::V1, max: ClusterVersion::V4 }, plan_version: 15 };
+        Self { cluster_versions: VersionRange { min: ClusterVersion::V4, max: ClusterVersion::V5 }, plan_version: 16 };
 
     /// The release of this process.
     #[must_use]

@@ -2,7 +2,6 @@
 use std::{io, net::SocketAddr, time::Duration};
 
 use http::Uri;
-#[doc(hidden)]
 pub use http_body::Frame;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
@@ -28,7 +27,6 @@ pub const MAX_HEADER_LIST: u32 = 256 * 1024;
 /// Metadata of a `Compact` call: the columns, joined by commas, that the owner must already be clustering by.
 pub const EXPECTED_CLUSTERING: &str = "ancho-clustering-bin";
 /// Metadata of `EnsurePartitions`: the schema version of the table at which the keys were computed.
-#[doc(hidden)]
 pub const SCHEMA_VERSION: &str = "ancho-schema-version";
 
 /// Flow-control windows: shuffles between two processes must not wait for acknowledgements.
@@ -113,7 +111,6 @@ pub fn connect_external(endpoint: Endpoint) -> Channel {
 }
 
 /// As [`connect_external`], to the first of `addresses` that answers. The endpoint's host is only the name for TLS.
-#[doc(hidden)]
 #[must_use]
 pub fn connect_external_at(endpoint: Endpoint, addresses: Vec<SocketAddr>) -> Channel {
     endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| connect_to_any(addresses.clone())))

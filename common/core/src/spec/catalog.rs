@@ -102,14 +102,12 @@ impl CatalogSpec {
 
 impl DatasetSpec {
     /// The catalog that maintains it.
-    #[doc(hidden)]
     #[must_use]
     pub fn catalog(&self) -> Option<&str> {
         stored::get(&self.acceleration.params, CATALOG)
     }
 
     /// A catalog's template, filled in.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_table(&self, name: &str, from: &str) -> Self {
         let mut dataset = Self { name: name.to_owned(), ..self.clone() };
@@ -120,7 +118,6 @@ impl DatasetSpec {
     }
 
     /// Makes it keep the rows that it has.
-    #[doc(hidden)]
     pub fn disable_refreshes(&mut self) {
         self.acceleration.refresh_mode = DISABLED_MODE.to_owned();
         self.acceleration.refresh_check_interval = None;

@@ -44,13 +44,11 @@ mod names;
 #[cfg(test)]
 mod notice_tests;
 mod pushed;
-#[doc(hidden)]
 pub mod query;
 pub mod refresh;
 mod refresh_keys;
 #[cfg(test)]
 mod refresh_tests;
-#[doc(hidden)]
 pub mod results_cache;
 pub mod retention;
 mod runtime;
@@ -68,7 +66,6 @@ use std::collections::BTreeMap;
 
 use serde_norway::Value;
 
-#[doc(hidden)]
 pub use self::catalog::CatalogSpec;
 use self::runtime::Runtime;
 pub use self::{
@@ -104,7 +101,6 @@ pub struct ClusterSpec {
 }
 
 /// A whole spec, with what the released [`ClusterSpec`] has no field for.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct Document {
     pub cluster: ClusterSpec,

@@ -7,7 +7,6 @@ use crate::table::{
 
 impl DatasetSpec {
     /// Whether a client sends its changes.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_pushed(&self) -> bool {
         self.source.remote().is_some_and(|remote| remote.kind() == RemoteKind::Cdc)

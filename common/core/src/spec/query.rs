@@ -65,7 +65,6 @@ pub struct QueryOwner {
 }
 
 /// How a view is refreshed.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RefreshMethod {
     /// Incrementally where that is possible.
@@ -75,7 +74,6 @@ pub enum RefreshMethod {
     Full,
 }
 
-#[doc(hidden)]
 impl DatasetSpec {
     #[must_use]
     pub fn refresh_method(&self) -> RefreshMethod {

@@ -81,7 +81,6 @@ pub struct Caching {
 
 /// The checked settings, with their defaults. [`DatasetSpec::refresh`] gives them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RefreshOptions {
     /// Without acceleration no rows are stored, and queries read the source.
     pub accelerated: bool,
@@ -119,7 +118,6 @@ pub struct RefreshOptions {
 
 impl RefreshOptions {
     /// Whether the dataset's table holds its rows.
-    #[doc(hidden)]
     #[must_use]
     pub fn stores_rows(&self) -> bool {
         self.accelerated && self.caching.is_none()
@@ -172,14 +170,12 @@ impl DatasetSpec {
     }
 
     /// `changes_max_lag`
-    #[doc(hidden)]
     #[must_use]
     pub fn max_lag(&self) -> Duration {
         stored::get(&self.acceleration.params, stored::MAX_LAG).and_then(parse_duration).unwrap_or(DEFAULT_MAX_LAG)
     }
 
     /// `changes_max_log_mb`, in bytes.
-    #[doc(hidden)]
     #[must_use]
     pub fn max_log_bytes(&self) -> u64 {
         let stated =

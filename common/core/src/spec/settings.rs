@@ -3,7 +3,6 @@ use std::collections::BTreeMap;
 
 use serde_norway::{Mapping, Value};
 
-pub use crate::compat::{cluster_columns, sort_columns};
 pub use crate::table::table_options::{
     CONFLICT_DETECTION, IN_MEMORY, INDEXES, MEMORY_LIMIT, SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, TIME_COLUMN,
     UnsupportedTypeAction, check_param, check_table_option, index_list, is_of_snapshots, parse_indexes,

@@ -12,14 +12,12 @@ use crate::table::{
 
 impl DatasetSpec {
     /// Whether its source is a Kafka topic of plain messages.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_topic(&self) -> bool {
         self.source.remote().is_some_and(|remote| remote.kind() == RemoteKind::Kafka)
     }
 
     /// Whether it reads such a topic continuously, instead of on a schedule or not at all.
-    #[doc(hidden)]
     #[must_use]
     pub fn follows_topic(&self) -> bool {
         self.is_topic() && self.refresh().schedule.is_none() && !self.source.remote().is_some_and(kafka::is_paused)

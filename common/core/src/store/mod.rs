@@ -1,6 +1,5 @@
 //! Where data is stored: object stores, snapshots and the cold tier, and the calls that check and recover it.
 pub mod cold_tier;
-#[doc(hidden)]
 pub mod holds;
 pub mod object_stores;
 pub mod recovery;

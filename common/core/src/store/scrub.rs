@@ -23,7 +23,6 @@ pub struct RepairSources {
 }
 
 /// [`RepairSources`] with a field that older releases skip.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PackedSources {
     #[serde(flatten)]

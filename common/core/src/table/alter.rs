@@ -4,7 +4,6 @@
 //! can apply every change that is accepted here.
 mod added;
 mod list;
-#[doc(hidden)]
 pub mod uncommitted;
 
 use std::sync::Arc;
@@ -21,7 +20,6 @@ use crate::{
     },
 };
 
-#[doc(hidden)]
 pub use added::{
     VIEW_HASH, VIEW_STATE, check_visible_name, check_visible_names, is_working_name, numbered_working_name, visible,
     without_initial_value, working_name,

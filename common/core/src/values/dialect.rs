@@ -24,7 +24,6 @@ use datafusion::{
     },
 };
 
-#[doc(hidden)]
 pub use self::{
     choice::SqlDialect,
     declared::{Declared, NUMERIC, NUMERIC_SCALE, QUOTIENT, quotient_scale},
@@ -138,7 +137,6 @@ fn is_at_set_operation(parser: &Parser) -> bool {
 }
 
 /// A call without clauses.
-#[doc(hidden)]
 #[must_use]
 pub fn function(name: &str, arguments: Vec<Expr>) -> Expr {
     Expr::Function(Function {

@@ -53,7 +53,6 @@ pub fn try_changed(
 ///
 /// # Errors
 /// Those of `rewrite`.
-#[doc(hidden)]
 pub fn map_keeping_names(
     node: LogicalPlan,
     mut rewrite: impl FnMut(Expr) -> Result<Transformed<Expr>>,

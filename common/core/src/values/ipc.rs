@@ -4,7 +4,6 @@
 //! on offsets out of range. So lengths are checked against the input first, and panics become errors.
 use std::panic::{UnwindSafe, catch_unwind};
 
-#[doc(hidden)]
 pub use ancho_types::string_views;
 use arrow::{
     array::RecordBatch,
@@ -54,7 +53,6 @@ pub fn decompressed_bytes(header: &[u8], body: &[u8]) -> u64 {
 }
 
 /// The bytes of a stream, plus those that its compressed buffers claim to expand to.
-#[doc(hidden)]
 #[must_use]
 pub fn expanded_size(stream: &[u8]) -> usize {
     let (mut rest, mut size) = (stream, stream.len());

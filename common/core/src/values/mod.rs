@@ -3,20 +3,14 @@ pub mod calendar;
 pub mod convert;
 pub mod csv;
 pub mod dialect;
-#[doc(hidden)]
 pub mod export;
 pub mod expressions;
-#[doc(hidden)]
 pub mod ignored;
 pub mod ipc;
 pub mod limits;
-#[doc(hidden)]
 pub mod literals;
-#[doc(hidden)]
 pub mod parameters;
-#[doc(hidden)]
 pub mod postgres;
-#[doc(hidden)]
 pub mod row_hash;
 pub mod row_ids;
 pub mod schema;

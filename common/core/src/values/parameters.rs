@@ -65,9 +65,7 @@ pub const CSV_TIMESTAMP_FORMAT: Parameter<'static> = Parameter("csv_timestamp_fo
 pub const FILE_COMPRESSION_TYPE: Parameter<'static> = Parameter("file_compression_type");
 pub const FILE_EXTENSION: Parameter<'static> = Parameter("file_extension");
 pub const FILE_FORMAT: Parameter<'static> = Parameter("file_format");
-#[doc(hidden)]
 pub const JSON_COLUMN: Parameter<'static> = Parameter("json_column");
-#[doc(hidden)]
 pub const JSON_PATH: Parameter<'static> = Parameter("json_path");
 
 /// Of a topic: what a number in a timestamp column counts.

@@ -5,7 +5,6 @@ use std::sync::{Arc, LazyLock};
 
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 
-pub use crate::compat::in_partition;
 use crate::runtime::error::{Error, Result};
 
 /// Id of the partition: `UInt64`.
@@ -51,7 +50,6 @@ pub fn own_columns(schema: &Schema) -> usize {
 }
 
 /// Whether a scanned schema has them.
-#[doc(hidden)]
 #[must_use]
 pub fn are_in(schema: &Schema) -> bool {
     own_columns(schema) < schema.fields().len()

@@ -45,7 +45,6 @@ pub fn from_hex(text: &str) -> Result<Vec<u8>> {
 }
 
 /// The field of the elements, if this is a list.
-#[doc(hidden)]
 #[must_use]
 pub fn item_of(list: &DataType) -> Option<&FieldRef> {
     match list {

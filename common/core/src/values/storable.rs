@@ -4,7 +4,6 @@
 //! Cayenne also rejects fixed-size lists without items, and time zones that its file format does not know.
 use std::collections::HashSet;
 
-#[doc(hidden)]
 pub use ancho_types::{INTERVAL, is_text, value_type};
 pub use ancho_types::{
     MAX_CLUSTER_COLUMNS, MAX_INDEX_COLUMNS, is_cluster_type, is_index_type, is_key_type, is_sort_type, is_time_type,

@@ -26,7 +26,6 @@ const METADATA_KEY: &str = "ancho.type";
 /// Holds the ID of a column's enum type.
 const ENUM_KEY: &str = "ancho.enum";
 /// Stored SQL names an enum type by its ID: as a type in the schema that has this prefix before the ID.
-#[doc(hidden)]
 pub const ENUM_SCHEMA: &str = "__ancho_type_";
 
 /// Most arrays and objects inside each other in a JSON value.
@@ -164,7 +163,6 @@ pub fn normalized<'a>(table: &Schema, rows: &'a RecordBatch) -> Result<Cow<'a, R
 }
 
 /// The SQL type of a column of strings, lists of them or times, where its Arrow type does not tell it. It displays as SQL.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MarkedType {
     Text(TextType),

@@ -3,7 +3,6 @@
 //! Plans are optimized, distributed and sent with DataFusion's nodes. The process that runs a node replaces its
 //! implementation last, so the plan keeps its shape, its text and its metrics' places.
 mod aggregate;
-#[doc(hidden)]
 pub mod implementation;
 mod join;
 mod node;

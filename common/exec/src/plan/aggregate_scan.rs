@@ -4,10 +4,10 @@ use std::sync::Arc;
 use ancho_core::{
     convert::type_name,
     error::{DECIMAL_ADVICE, Error},
-    measure::Measure,
     schema,
     table_options::aggregates::BoundView,
 };
+use ancho_types::measure::Measure;
 use arrow::{
     array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions, UInt64Array},
     compute::{CastOptions, cast_with_options},
@@ -35,7 +35,6 @@ pub struct Candidate {
 }
 
 /// A declared view whose filter is part of a scan's, the rest of which reads only its grouping columns.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct RollUp {
     /// The view.

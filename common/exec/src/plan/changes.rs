@@ -23,7 +23,6 @@ const CARRY_COLUMN: &str = "__ancho_carry";
 /// marker, and then those that only a `CHECK` reads and that are not sent.
 ///
 /// It travels as its marker, since [`WriteForm`], a write's target and its messages are released and take nothing new.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateForm {
     assigned: usize,

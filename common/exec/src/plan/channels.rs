@@ -28,13 +28,13 @@ use super::{
     undelivered::UndeliveredPlans,
 };
 
-pub use ancho_core::rpc::CONNECTION_WINDOW;
-pub use ancho_core::rpc::KEEP_ALIVE_INTERVAL;
-pub use ancho_core::rpc::KEEP_ALIVE_TIMEOUT;
-pub use ancho_core::rpc::MAX_FRAME;
-pub use ancho_core::rpc::MAX_HEADER_LIST;
-pub use ancho_core::rpc::STREAM_WINDOW;
-pub use ancho_core::rpc::endpoint;
+use ancho_core::rpc::CONNECTION_WINDOW;
+use ancho_core::rpc::KEEP_ALIVE_INTERVAL;
+use ancho_core::rpc::KEEP_ALIVE_TIMEOUT;
+use ancho_core::rpc::MAX_FRAME;
+use ancho_core::rpc::MAX_HEADER_LIST;
+use ancho_core::rpc::STREAM_WINDOW;
+use ancho_core::rpc::endpoint;
 
 /// Connections to each address for tasks.
 static TASK_CONNECTIONS: LazyLock<usize> =
@@ -58,7 +58,6 @@ pub struct Channels {
 }
 
 /// The executor's call `Stage`, for senders in its own process.
-#[doc(hidden)]
 pub trait LocalStage: Debug + Send + Sync {
     fn call(&self, requests: BoxStream<'static, StageRequest>) -> BoxFuture<'static, Result<StageReply>>;
 }
@@ -76,13 +75,11 @@ impl Channels {
     }
 
     /// Lets the tasks of this process read each other's rows without a connection, while `worker` lives.
-    #[doc(hidden)]
     pub fn set_own_worker(&self, worker: &Arc<Worker>) {
         self.own_worker.get_or_init(|| Arc::downgrade(worker));
     }
 
     /// Lets writes hand rows to the executor at `url`, which is this process, without a connection.
-    #[doc(hidden)]
     pub fn set_own_stage(&self, url: &str, stage: Box<dyn LocalStage>) {
         self.own_stage.get_or_init(|| (url.to_owned(), stage));
     }

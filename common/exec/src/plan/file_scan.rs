@@ -10,7 +10,7 @@ use ancho_core::{
     schema,
 };
 use ancho_files::scan::divide;
-pub use ancho_files::scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile, directory_value, file_rows};
+use ancho_files::scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile, directory_value, file_rows};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{Statistics, stats::Precision},
@@ -44,7 +44,6 @@ struct Work {
 /// See the module.
 pub type FileScanExec = SplitScanExec<FileSplits>;
 
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct FileSplits {
     work: Arc<Work>,

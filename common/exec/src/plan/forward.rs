@@ -2,6 +2,7 @@
 use ancho_core::{
     compute::task,
     error::{Error, Result},
+    partition::route::Route,
 };
 use ancho_proto::v1::{ForwardReply, ForwardRequest, ForwardedRows, forward_client::ForwardClient};
 use arrow::array::RecordBatch;
@@ -14,7 +15,7 @@ use super::{
     channels::Channels,
     codec::{decode_target, encode_target},
     router::{
-        Route, SentRows,
+        SentRows,
         encoding::{ipc_stream, is_on_other_host},
     },
     row_checks::RowChecks,

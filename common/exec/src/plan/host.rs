@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
-    measure::Measure,
 };
 use ancho_macros::async_trait;
+use ancho_types::measure::Measure;
 use arrow::datatypes::SchemaRef;
 use datafusion::{
     error::DataFusionError,
@@ -64,7 +64,6 @@ pub struct LocalScan {
 }
 
 /// The only rows of a [`LocalScan`] that are needed: the first in an order, over all its streams.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct TopRows {
     /// Over the schema of the whole table.
@@ -74,7 +73,6 @@ pub struct TopRows {
 }
 
 /// Where the keys of a join can be among the partitions of a [`LocalScan`].
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct ScanBuckets {
     /// The bucket column, by its index in the table.
@@ -145,7 +143,6 @@ pub trait ScanHost: Debug + Send + Sync {
     ///
     /// # Errors
     /// Those of `scan`.
-    #[doc(hidden)]
     async fn scan_routed(
         &self,
         request: LocalScan,
@@ -161,7 +158,6 @@ pub trait ScanHost: Debug + Send + Sync {
     ///
     /// # Errors
     /// Those of `scan`, also for the older versions.
-    #[doc(hidden)]
     async fn scan_changes(&self, request: LocalScan, _since: Vec<u64>) -> Result<WeightedRows> {
         Err(Error::unsupported(format!("table {}: this host reads no changes", request.table)))
     }
@@ -170,7 +166,6 @@ pub trait ScanHost: Debug + Send + Sync {
     ///
     /// # Errors
     /// Those of `scan`.
-    #[doc(hidden)]
     async fn scan_top(&self, request: LocalScan, _top: TopRows) -> Result<Arc<dyn ExecutionPlan>> {
         self.scan(request).await
     }
@@ -196,7 +191,6 @@ pub trait ScanHost: Debug + Send + Sync {
     ///
     /// # Errors
     /// Those of [`read_snapshot`](Self::read_snapshot).
-    #[doc(hidden)]
     async fn read_stored(
         &self,
         request: StoredScan,

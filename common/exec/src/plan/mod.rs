@@ -35,12 +35,9 @@
 pub mod aggregate_call;
 pub mod aggregate_scan;
 mod back_pressure;
-#[doc(hidden)]
 pub mod bucket_route;
-#[doc(hidden)]
 pub mod budget;
 pub mod calls;
-#[doc(hidden)]
 pub mod change_scan;
 pub mod changes;
 pub mod channels;
@@ -48,66 +45,45 @@ pub mod codec;
 #[cfg(test)]
 mod deep_plans;
 mod default_options;
-#[doc(hidden)]
 pub mod difference_call;
-#[doc(hidden)]
 pub mod exchange;
 pub mod file_scan;
-#[doc(hidden)]
 pub mod file_write;
-#[doc(hidden)]
 pub mod fitting;
-#[doc(hidden)]
 pub mod forward;
 pub mod group_top_n;
 pub mod host;
 pub mod join_filters;
 mod keep_alive;
-#[doc(hidden)]
 pub mod layout_calls;
 mod local_plan;
 pub mod memory_settings;
-#[doc(hidden)]
 pub mod one_call;
 pub mod pace;
 pub mod pacing;
 mod packed_row_ids;
-#[doc(hidden)]
 pub mod parameters;
 pub mod profile;
 pub mod reports;
 mod round_robin;
 pub mod router;
-#[doc(hidden)]
 pub mod row_changes;
-#[doc(hidden)]
 pub mod row_checks;
 pub mod running;
 pub mod salt;
 pub mod scan;
 pub mod session;
-#[doc(hidden)]
 pub mod small_batches;
 pub mod snapshot_scan;
 pub mod source_scan;
-#[doc(hidden)]
 pub mod split_scan;
 pub mod stable_scan;
-#[doc(hidden)]
 pub mod task_functions;
 mod task_root;
 mod task_span;
-#[doc(hidden)]
 pub mod teardown;
-#[doc(hidden)]
 pub mod template;
 mod top_rows;
 mod undelivered;
-#[doc(hidden)]
 pub mod window_pieces;
 pub mod write;
-
-pub use ancho_core::row_ids;
-pub use ancho_semantics::figures;
-
-pub use crate::compat::csv;

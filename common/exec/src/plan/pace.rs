@@ -122,7 +122,6 @@ impl PacedExec {
     }
 
     /// Hands on one row at a time. Only for the part of a plan that the scheduler runs: the codec leaves this out.
-    #[doc(hidden)]
     #[must_use]
     pub fn single_rows(input: Arc<dyn ExecutionPlan>) -> Self {
         Self { is_single: true, ..Self::new(input, Pace::Slices) }

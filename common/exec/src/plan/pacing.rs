@@ -124,7 +124,6 @@ fn with_paced_stage(node: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPla
 }
 
 /// The node, made to yield cooperatively.
-#[doc(hidden)]
 #[must_use]
 pub fn with_turns(node: &Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
     if node.downcast_ref::<PacedExec>().is_some_and(|paced| paced.pace() == Pace::Turns) {

@@ -1,7 +1,6 @@
 //! The sending side of a write: splits rows by partition key, finds or asks for the owner of each key, and streams each
 //! part to its owner. Names of rows to delete go to the owner of the partition that the row was read from. Every row
 //! and every name is counted on both sides; a difference fails the write.
-#[doc(hidden)]
 pub mod chunks;
 pub(super) mod encoding;
 mod updates;
@@ -47,7 +46,7 @@ use super::{
 };
 use crate::operators::optional_memory;
 
-pub use ancho_core::partition::route::Route;
+use ancho_core::partition::route::Route;
 
 /// Finds or creates the partitions that a write has no route for.
 #[async_trait]
@@ -56,7 +55,6 @@ pub trait PartitionAssigner: Debug + Send + Sync {
     async fn ensure(&self, table: TableId, keys: &[PartitionKey]) -> Result<Vec<Route>>;
 
     /// The same for a write. `StaleRoute` if its table has another layout by now.
-    #[doc(hidden)]
     async fn ensure_for(&self, target: &WriteTarget, keys: &[PartitionKey]) -> Result<Vec<Route>> {
         self.ensure(target.table_id, keys).await
     }
@@ -225,7 +223,6 @@ impl RowRouter {
     }
 
     /// The same for an urgent write that is no query's task, and so has no account to say so.
-    #[doc(hidden)]
     #[must_use]
     pub fn urgent_if(self, is_urgent: bool) -> Self {
         Self { is_urgent, ..self }
@@ -245,7 +242,6 @@ impl RowRouter {
     }
 
     /// Sends the next rows to the numbered partitions that the table has gained during the write.
-    #[doc(hidden)]
     pub fn spread_over(&mut self, spec: &PartitionSpec) {
         self.round_robin = RoundRobin::of(spec);
     }
@@ -266,7 +262,6 @@ impl RowRouter {
     }
 
     /// As [`push`](Self::push), for rows whose JSON and UUID values have been through [`text_types::normalized`].
-    #[doc(hidden)]
     pub async fn push_normalized(&mut self, batch: &RecordBatch) -> Result<()> {
         let parts = match &mut self.round_robin {
             Some(round_robin) => round_robin.split(batch),
@@ -292,7 +287,6 @@ impl RowRouter {
 
     /// As [`push_normalized`](Self::push_normalized), for the rows that a batch of the write's `input` adds. An updated
     /// row stays in its numbered partition, or restoring one partition from a snapshot would duplicate or lose it.
-    #[doc(hidden)]
     pub async fn push_added(&mut self, added: &RecordBatch, input: &RecordBatch) -> Result<()> {
         if let Some(update) = self.update {
             return self.push_updates(added, input, update).await;
@@ -391,7 +385,6 @@ impl RowRouter {
 
     /// Deletes the stored rows that have the `key` columns of these rows. The target must have all routes of the table,
     /// and the write must add none of these keys. It needs cluster version 3.
-    #[doc(hidden)]
     pub async fn delete_keys(&mut self, rows: &RecordBatch, key: &[usize]) -> Result<()> {
         for (partition, rows) in self.partitioner.split(rows)? {
             let Some(route) = self.routes.get(&partition).cloned() else { continue };

@@ -38,7 +38,6 @@ impl RunningQueries {
     }
 
     /// The same, with the limits of a workload class.
-    #[doc(hidden)]
     #[must_use]
     pub fn begin_as(&self, workload: Workload) -> RunningQuery {
         let (id, end) = (Uuid::new_v4().to_string(), CancellationToken::new());
@@ -48,7 +47,6 @@ impl RunningQueries {
     }
 
     /// What the queries of all schedulers use in this process.
-    #[doc(hidden)]
     #[must_use]
     pub fn accounts(&self) -> &Accounts {
         &self.accounts
@@ -94,7 +92,6 @@ impl RunningQuery {
     }
 
     /// What it uses in this process.
-    #[doc(hidden)]
     #[must_use]
     pub fn account(&self) -> &Arc<Account> {
         &self.0.account

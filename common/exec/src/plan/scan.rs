@@ -289,14 +289,12 @@ impl CayenneScanExec {
     }
 
     /// The same scan, with the maintained aggregates from whose groups the query's may be derived.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_roll_ups(self, roll_ups: Vec<RollUp>) -> Self {
         Self { roll_ups: roll_ups.into(), ..self }
     }
 
     /// The maintained aggregates from whose groups the query's may be derived.
-    #[doc(hidden)]
     #[must_use]
     pub fn roll_ups(&self) -> &[RollUp] {
         if self.limit.is_some() { &[] } else { &self.roll_ups }
@@ -323,14 +321,12 @@ impl CayenneScanExec {
     }
 
     /// The same scan, returning the change since older versions. Its source must have the weight, and no layout.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_changes(self, changes: ChangeScan) -> Self {
         Self { changes: Some(Arc::new(changes)), limit: None, ..self }
     }
 
     /// Set if it returns a change instead of the rows.
-    #[doc(hidden)]
     #[must_use]
     pub fn changes(&self) -> Option<&ChangeScan> {
         self.changes.as_deref()
@@ -419,7 +415,6 @@ impl CayenneScanExec {
     }
 
     /// The same bucketed scan, reading bucket `b` on `streams[b % streams.len()]`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_bucket_streams(&self, streams: Arc<[usize]>) -> Self {
         Self { bucket_streams: Some(streams), ..self.clone() }
@@ -519,7 +514,6 @@ impl CayenneScanExec {
     }
 
     /// The same variant without some of its partitions; `None` if it has none of them.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_partitions(&self, is_left_out: &dyn Fn(&ScanPartition) -> bool) -> Option<Self> {
         let old = self.variant.as_ref()?;

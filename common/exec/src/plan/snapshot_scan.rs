@@ -57,13 +57,11 @@ pub struct SnapshotSource {
 }
 
 /// The journals that lead to the parts of a scan, if these are in no snapshot.
-#[doc(hidden)]
 pub type Journals = Arc<BTreeMap<PartitionId, PartitionSnapshot>>;
 
 /// See the module.
 pub type SnapshotScanExec = SplitScanExec<SnapshotSplits>;
 
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct SnapshotSplits {
     source: Arc<SnapshotSource>,
@@ -91,14 +89,12 @@ impl SnapshotScanExec {
     }
 
     /// The same, reading the parts from their journals.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_journals(self, journals: Journals) -> Self {
         Self::of(self.schema(), SnapshotSplits { journals, ..self.inner })
     }
 
     /// The same, leaving out rows that fail one of these, which are over all columns of the snapshot.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_filters(self, filters: Vec<StableScanFilter>) -> Self {
         Self::of(self.schema(), SnapshotSplits { filters, ..self.inner })

@@ -98,7 +98,6 @@ impl Template {
     ///
     /// # Errors
     /// As [`Self::instantiate`].
-    #[doc(hidden)]
     pub fn between(
         &self,
         since: &BTreeMap<PartitionId, u64>,
@@ -119,7 +118,6 @@ impl Template {
 }
 
 /// A plan that runs in the scheduler alone, and serves many runs with other rows in its only leaf.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct LocalTemplate(Plan);
 

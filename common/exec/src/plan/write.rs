@@ -90,7 +90,6 @@ pub fn output_schema() -> SchemaRef {
 const KEYS: &str = "keys";
 
 /// As [`output_schema`], of a write with these checks.
-#[doc(hidden)]
 #[must_use]
 pub fn checked_output_schema(checks: &RowChecks) -> SchemaRef {
     if checks.key_columns.is_empty() {
@@ -105,7 +104,6 @@ pub fn checked_output_schema(checks: &RowChecks) -> SchemaRef {
 pub struct PartitionWriteExec {
     input: Arc<dyn ExecutionPlan>,
     target: Arc<WriteTarget>,
-    #[doc(hidden)]
     pub checks: Arc<RowChecks>,
     /// Only the optimizer needs it, so it does not travel with the plan.
     order: Option<LexOrdering>,
@@ -123,7 +121,6 @@ impl PartitionWriteExec {
     }
 
     /// As [`try_new`](Self::try_new), for a table with constraints.
-    #[doc(hidden)]
     pub fn checked(input: Arc<dyn ExecutionPlan>, target: Arc<WriteTarget>, checks: Arc<RowChecks>) -> Result<Self> {
         let (have, want) = (input.schema(), target.form.input(&target.schema));
         let same = have.fields().len() == want.len()
@@ -357,7 +354,6 @@ fn encode_sent(sent: &[SentRows], checks: &RowChecks, keys: Option<&[u8]>) -> Re
 }
 
 /// The keys in the output of the node. A stream with too many lists none.
-#[doc(hidden)]
 pub fn decode_keys(batch: &RecordBatch) -> ancho_core::error::Result<KeyList> {
     let mut keys = KeyList::default();
     if let Some(lists) = batch.column_by_name(KEYS).and_then(|column| column.as_binary_opt::<i32>()) {

@@ -1,7 +1,6 @@
 //! JSON: a row on each line, or rows in an array anywhere in a document. Mostly a row is an object, whose keys are the columns.
 mod arrays;
 mod example;
-#[doc(hidden)]
 pub mod messages;
 mod records;
 mod shape;
@@ -48,7 +47,6 @@ use super::{
     note::{Note, Subject},
     text::{self, Chunk, Chunks, Cutter, MAX_COLUMNS, MAX_RECORD_BYTES, Splits, Start, Tasks},
 };
-pub use crate::compat::inspect_jsonl as inspect;
 
 /// Most values of a batch. Rows with few of many keys are much larger in memory than in the file.
 const BATCH_VALUES: usize = 4 << 20;
@@ -217,7 +215,6 @@ fn merge(file: &SourceFile, keys: &mut Keys, other: Keys) -> Result<()> {
 ///
 /// # Errors
 /// `Invalid` if the text is not JSON, has nothing at the path, or has more than `max_rows` there.
-#[doc(hidden)]
 pub fn rows_at<'t>(text: &'t str, path: &JsonPath, max_rows: usize) -> Result<Vec<&'t str>> {
     let mut records = Records::new(Some(path.clone()), false);
     if let Err(fault) = records.cut(text.as_bytes(), true, max_rows + 1) {

@@ -30,7 +30,6 @@ use futures::{
 };
 
 pub use self::opened::ParquetFile;
-#[doc(hidden)]
 pub use self::variant::variants_as_json;
 use self::{footer::Footer, logical::Logical};
 use super::{
@@ -41,7 +40,6 @@ use super::{
 };
 
 /// The layout of a file whose statistics do not rule out an infinite date or timestamp.
-#[doc(hidden)]
 pub const INFINITE_TIMES: &str = "infinite times";
 
 /// The columns and splits of a file, from its footer. If types are wanted, INT96 values may be read for their unit.

@@ -57,7 +57,6 @@ pub(super) fn as_json(array: &ArrayRef) -> Result<ArrayRef, ArrowError> {
 ///
 /// # Errors
 /// The array has no variants, or one is malformed.
-#[doc(hidden)]
 pub fn variants_as_json(stored: &dyn Array) -> Result<StringArray, ArrowError> {
     let variants = unshred_variant(&VariantArray::try_new(stored)?)?;
     let metadata = cast(variants.metadata_column(), &DataType::Binary)?;

@@ -109,7 +109,6 @@ impl ScanFile {
     }
 
     /// The runs of splits that may go to different streams.
-    #[doc(hidden)]
     pub fn pieces(&self) -> impl Iterator<Item = &[Split]> {
         let small = self.bytes() <= MIN_SHARE || self.rows().is_some_and(|rows| rows <= SMALL_FILE_ROWS);
         self.splits.chunks(if self.in_order || small { self.splits.len().max(1) } else { 1 })

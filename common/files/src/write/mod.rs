@@ -20,7 +20,6 @@ use futures::TryStreamExt;
 
 use self::encoding::Encoding;
 pub(crate) use self::json_lines::json_texts;
-#[doc(hidden)]
 pub use self::partitions::HiveLayout;
 use crate::listing::names::extensions;
 

@@ -1,7 +1,6 @@
 //! Where Ancho's SQL follows PostgreSQL and DuckDB instead of DataFusion: times, floats, window frames and text forms.
 //!
 //! Unlike the [workarounds](crate::workarounds), most of this outlasts an upgrade of the library.
-#[doc(hidden)]
 pub mod binary_names;
 pub(crate) mod decimal_to_double;
 pub mod floats;
@@ -16,7 +15,6 @@ use std::sync::Arc;
 
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 
-pub use crate::compat::rules::{after_coercion, before_coercion};
 use crate::workarounds::functions;
 
 /// Scalar functions that every session registers.

@@ -8,7 +8,7 @@ use std::{
 };
 
 #[doc(inline)]
-pub use ancho_core::calendar::written_intervals::interval_with_time;
+use ancho_core::calendar::written_intervals::interval_with_time;
 use ancho_core::{
     calendar::{
         written_dates::{self, padded},
@@ -120,7 +120,6 @@ fn decimal(text: &str) -> Option<String> {
 }
 
 /// The spelling that Arrow reads of a date or timestamp, if it is another one.
-#[doc(hidden)]
 #[must_use]
 pub fn respell_time(text: &str) -> Option<String> {
     Kind::Time.normalize(text)
@@ -164,7 +163,8 @@ fn normalize_operand(expr: &mut Expr, schema: &DFSchema) -> Option<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::interval_with_time;
+    use ancho_core::calendar::written_intervals::interval_with_time;
+
     use crate::workarounds::canary::{Fails, Rows, still_wrong};
 
     #[test]

@@ -35,7 +35,6 @@ use super::{
 use crate::dialect::floats::SlidingFloats;
 
 /// The function, to register in a session in place of DataFusion's.
-#[doc(hidden)]
 pub fn exact_average() -> Arc<AggregateUDF> {
     let inner = Avg::new();
     let mut signature = inner.signature().clone();

@@ -60,19 +60,16 @@ impl PhysicalOptimizerRule for DecimalKernels {
 }
 
 /// Whether the expression is a call that this rule makes, which takes no longer than an operator.
-#[doc(hidden)]
 pub fn is_kernel(expr: &Arc<dyn PhysicalExpr>) -> bool {
     ScalarFunctionExpr::try_downcast_func::<DecimalFunction>(expr.as_ref()).is_some()
 }
 
 /// The expression with the calls that this rule makes.
-#[doc(hidden)]
 pub fn with_kernels(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Arc<dyn PhysicalExpr> {
     rewrite(expr, schema, &Kernel::ALL, MAX_DEPTH).unwrap_or_else(|| Arc::clone(expr))
 }
 
 /// A scan's predicate with the calls for intervals. Other calls would hide casts from its pruning.
-#[doc(hidden)]
 pub fn with_interval_kernels(predicate: Arc<dyn PhysicalExpr>, schema: &Schema) -> Arc<dyn PhysicalExpr> {
     rewrite(&predicate, schema, &Kernel::OF_INTERVALS, MAX_DEPTH).unwrap_or(predicate)
 }

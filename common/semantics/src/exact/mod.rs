@@ -22,7 +22,6 @@
 //! * `sign` is exact for exact numbers.
 //! * [`floats`] makes a decimal a double where it meets one.
 //! * [`year_bounds`] keeps comparisons of years right beyond a type's range.
-#[doc(hidden)]
 pub mod average;
 pub mod case;
 mod checked_groups;
@@ -47,15 +46,11 @@ pub(crate) mod operands;
 pub mod operators;
 mod quotient;
 pub mod rule;
-#[doc(hidden)]
 pub mod set_operations;
 pub(crate) mod sign;
-#[doc(hidden)]
 pub mod steps;
 pub mod sum;
 pub mod year_bounds;
-
-pub use crate::compat::literals;
 
 use datafusion::{error::Result, logical_expr::LogicalPlan};
 

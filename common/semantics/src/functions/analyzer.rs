@@ -46,7 +46,6 @@ pub fn typed() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
 }
 
 /// The same, given which columns of a table may have infinite dates or timestamps.
-#[doc(hidden)]
 #[must_use]
 pub fn typed_for(
     may_be_infinite: fn(&Arc<dyn TableProvider>, usize) -> bool,

@@ -41,7 +41,6 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 }
 
 /// The function that [`rounded_to`] calls.
-#[doc(hidden)]
 pub const ROUNDING: &str = "ancho_round_digits";
 
 fn rounding() -> Scalar {
@@ -53,7 +52,6 @@ fn rounding() -> Scalar {
 }
 
 /// A value of the type that holds those of a precision, rounded to that.
-#[doc(hidden)]
 #[must_use]
 pub fn rounded_to(value: Expr, precision: Option<Precision>) -> Expr {
     match precision {

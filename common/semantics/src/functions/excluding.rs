@@ -39,7 +39,6 @@ pub const GROUP: &str = "group";
 /// The first argument for `EXCLUDE TIES`.
 pub const TIES: &str = "ties";
 /// The first argument of a call that only has a filter.
-#[doc(hidden)]
 pub const NO_OTHERS: &str = "no others";
 
 /// The aggregates that have such a function.
@@ -68,7 +67,6 @@ pub(super) fn array_agg() -> Arc<WindowUDF> {
 }
 
 /// The aggregate of one of these functions.
-#[doc(hidden)]
 #[must_use]
 pub fn aggregate_of(function: &WindowUDF) -> Option<&AggregateUDF> {
     Some((function.inner().as_ref() as &dyn Any).downcast_ref::<Excluding>()?.aggregate.as_ref())

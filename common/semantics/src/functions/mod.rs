@@ -7,10 +7,8 @@
 //! * [`marker`] has functions that only steer the planner.
 //! * [`json`], [`uuids`], [`dates`], [`date_formats`], `regexp_extract`, [`ordered`] and [`excluding`] are functions that
 //!   DataFusion lacks.
-#[doc(hidden)]
 pub mod analyzer;
 mod angles;
-#[doc(hidden)]
 pub mod attempt;
 mod bitwise;
 mod braces;
@@ -24,15 +22,12 @@ pub mod compiled;
 mod conversions;
 pub mod date_formats;
 pub mod dates;
-#[doc(hidden)]
 pub mod enums;
 mod epochs;
 pub mod excluding;
 mod foreign_formats;
-#[doc(hidden)]
 pub mod identity_value;
 pub mod json;
-#[doc(hidden)]
 pub mod like;
 mod lists;
 mod make_time;
@@ -42,16 +37,12 @@ mod numeric_rules;
 mod operator_checks;
 pub mod ordered;
 pub mod parse_time;
-#[doc(hidden)]
 pub mod postgresql;
 mod postgresql_bytes;
-#[doc(hidden)]
 pub mod postgresql_fields;
 mod postgresql_forms;
 mod postgresql_patterns;
-#[doc(hidden)]
 pub mod postgresql_times;
-#[doc(hidden)]
 pub mod quoting;
 mod regexp_extract;
 mod regexp_matches;
@@ -67,10 +58,8 @@ mod time_bucket;
 mod to_number;
 mod try_to_number;
 pub mod uuids;
-#[doc(hidden)]
 pub mod vectorized;
 pub(crate) mod version;
-#[doc(hidden)]
 pub mod view_state;
 pub mod weight;
 mod width_bucket;

@@ -24,7 +24,6 @@ pub const CAST: &str = "ancho_uuid";
 /// The function that `TRY_CAST(x AS UUID)` becomes.
 pub const TRY_CAST: &str = "ancho_try_uuid";
 /// The function that reads a parameter as `UUID[]`.
-#[doc(hidden)]
 pub const ARRAY_CAST: &str = "ancho_uuid_array";
 /// The functions that give another UUID at each call.
 pub const GENERATORS: [&str; 3] = ["gen_random_uuid", "uuidv4", "uuidv7"];
@@ -42,7 +41,6 @@ pub fn cast_to_uuid(value: Expr) -> Expr {
 }
 
 /// A call of [`ARRAY_CAST`].
-#[doc(hidden)]
 #[must_use]
 pub fn cast_to_uuid_array(parameter: Expr) -> Expr {
     array_cast().call(vec![parameter])

@@ -147,7 +147,6 @@ impl BarrierExec {
     }
 
     /// Above an input whose rows with equal `keys` are in one stream. Only planning checks that, so the keys are not sent.
-    #[doc(hidden)]
     #[must_use]
     pub fn partitioned_by(input: Arc<dyn ExecutionPlan>, keys: Vec<Arc<dyn PhysicalExpr>>) -> Self {
         let partitioning = Partitioning::Hash(keys.clone(), input.output_partitioning().partition_count());

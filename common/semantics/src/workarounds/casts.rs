@@ -8,7 +8,8 @@
 //! `TRY_CAST` makes, which `IS [NOT] DISTINCT FROM` sees.
 use std::sync::Arc;
 
-use ancho_core::{digits::digits, tree::Tree};
+use ancho_core::tree::Tree;
+use ancho_types::digits::digits;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Schema};
 use datafusion::{
     common::ScalarValue,

@@ -8,8 +8,6 @@ use datafusion::{
     optimizer::AnalyzerRule,
 };
 
-pub use crate::compat::group_by::{group_all_rows, mark, unmark};
-
 /// Gives the computed members of grouping sets their names as aliases. It must run just before type coercion, which
 /// would alias the whole set where a member's name changes.
 #[derive(Debug)]

@@ -16,10 +16,7 @@ pub mod operators;
 pub mod options;
 pub mod sort_keys;
 pub mod subquery_order;
-#[doc(hidden)]
 pub mod table_calls;
 pub(crate) mod time_units;
 pub mod unread_probe;
 pub mod volatile_ctes;
-
-pub use crate::compat::{any_of_list, array_literal};

@@ -7,8 +7,6 @@ use ancho_core::{
 };
 use datafusion::logical_expr::sqlparser::ast::{Expr, Function, TableFactor, Visitor};
 
-pub use crate::compat::sort_keys::{expr_planner, separate};
-
 /// `name <this> value` is the input column of that name, or the value if there is none. Only the planner knows which.
 pub const COLUMN_OR: &str = "ancho_column_or";
 
@@ -30,7 +28,6 @@ pub fn is_volatile(expr: &Expr) -> bool {
 }
 
 /// Whether it has such a call, or a `TABLESAMPLE`.
-#[doc(hidden)]
 #[must_use]
 pub fn has_volatile_part(node: &impl Walk) -> bool {
     node.walk(&mut FindsVolatile).is_break()

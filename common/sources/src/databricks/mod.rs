@@ -3,7 +3,7 @@ mod unity;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, databricks::full_name},
 };

@@ -1,5 +1,5 @@
 //! A client of Unity Catalog's REST API.
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     object_stores::Credential,
     source::remote::{Remote, databricks::Workspace},

@@ -1,7 +1,7 @@
 //! Rewrites Avro data as Kafka Connect's JSON converter would write it, so that one decoder serves both.
 use std::collections::HashMap;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use apache_avro::{Schema, reader::datum::GenericDatumReader, types::Value as Avro};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! The value that an event has for a followed column.
 use std::collections::HashMap;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::ScalarValue;
 

@@ -1,7 +1,7 @@
 //! Reads one partition message by message, up to the end that it had when it was last polled.
 use std::{collections::VecDeque, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use krafka::ConsumerRecord;
 
 use super::{

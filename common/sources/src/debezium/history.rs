@@ -2,7 +2,7 @@
 //! that lacks a column.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 
 use super::{
     cursor::{self, Cursor},

@@ -1,7 +1,7 @@
 //! The partitions of Debezium's topics, with the registry that their messages need.
 use std::{ops::Deref, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::Remote,
 };

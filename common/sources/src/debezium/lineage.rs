@@ -1,7 +1,7 @@
 //! Where the values of today's columns are in events from before the table was altered.
 use std::collections::HashMap;
 
-use ancho_common::source::remote::debezium::RENAMED_COLUMNS;
+use ancho_core::source::remote::debezium::RENAMED_COLUMNS;
 
 use super::{
     message::Database,

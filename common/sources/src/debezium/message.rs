@@ -1,7 +1,7 @@
 //! The messages of Debezium's topics: change events, tombstones and transaction metadata.
 use std::collections::HashMap;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, value::RawValue};

@@ -1,7 +1,7 @@
 //! The table of a topic, as its newest change event describes it. Types without a schema are inferred.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, mapping},
 };

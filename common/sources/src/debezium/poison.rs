@@ -2,7 +2,7 @@
 //! that corrects or deletes the row lets the stream go on.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 use datafusion::common::ScalarValue;
 
 const MAX_ROWS: usize = 500_000;

@@ -1,7 +1,7 @@
 //! The position of a stream: the next offset of each partition.
 use std::collections::BTreeMap;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::changes::Position;

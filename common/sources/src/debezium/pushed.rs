@@ -2,7 +2,7 @@
 //!
 //! No event is skipped for its place in the source's log, since a late one would look like a repeated one. Only a
 //! request that equals a recent one is. A sender that goes back further applies its events again, to the same end.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::{
         Secret,

@@ -1,7 +1,7 @@
 //! Events in the schema registry's wire format, rewritten as JSON.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::remote::{Remote, schema_registry},
 };

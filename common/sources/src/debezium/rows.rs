@@ -4,7 +4,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::{
     array::RecordBatch,
     datatypes::{Field, Schema, SchemaRef},

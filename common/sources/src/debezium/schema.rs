@@ -1,7 +1,7 @@
 //! Kafka Connect schemas, and the columns that they describe.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, Field, TimeUnit};
 use serde::Deserialize;
 use serde_json::value::RawValue;

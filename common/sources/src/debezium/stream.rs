@@ -1,7 +1,7 @@
 //! Follows a topic: merges its partitions into the order in which the connector sent the messages.
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::{Error, Result},
     source::remote::{Remote, mapping::reads_unsupported_as_text},

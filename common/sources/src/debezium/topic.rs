@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use ancho_common::{error::Result, release::ClusterVersion, source::remote::Remote};
+use ancho_core::{error::Result, release::ClusterVersion, source::remote::Remote};
 use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
 

@@ -1,7 +1,7 @@
 //! The columns of a Delta table: their Arrow types, and where files have them.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use delta_kernel::{
     Snapshot,

@@ -1,7 +1,7 @@
 //! Runs the kernel, which blocks, on the table's object store.
 use std::{num::NonZeroUsize, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     object_stores::store_error,
 };

@@ -1,7 +1,7 @@
 //! The data files of one table version, and their deletion vectors.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::{array::RecordBatch, json::ArrayWriter};
 use delta_kernel::{
     Engine, Predicate, SnapshotRef, actions::deletion_vector::DeletionVectorDescriptor,

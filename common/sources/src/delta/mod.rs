@@ -7,7 +7,7 @@ mod ratified;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::remote::{Remote, mapping::reads_unsupported_as_text},
 };

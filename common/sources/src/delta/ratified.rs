@@ -1,5 +1,5 @@
 //! The commits of a table with `catalogManaged`. Its catalog ratifies them, and the log gets them only later.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use delta_kernel::LogPath;
 use serde::Deserialize;
 use url::Url;

@@ -4,7 +4,7 @@ use std::{
     mem,
 };
 
-use ancho_common::{
+use ancho_core::{
     convert::type_name,
     error::{Error, Result},
     source::remote::{Remote, mapping::declared_type},

@@ -1,5 +1,5 @@
 //! Inference and rows together.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use arrow::{array::AsArray, datatypes::DataType};
 
 use super::*;

@@ -1,7 +1,7 @@
 //! Calls of DynamoDB and of its streams, which wait while the table is throttled.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     object_stores::{AwsClient, AwsRefusal},
     source::remote::{Remote, dynamodb::Options},

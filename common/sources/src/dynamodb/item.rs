@@ -1,7 +1,7 @@
 //! Items in DynamoDB's JSON, which tags each value with its type and writes numbers as strings.
 use std::collections::BTreeMap;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use serde::{Deserialize, de::IgnoredAny};
 

@@ -12,7 +12,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::{Error, Result},
     source::remote::{Remote, mapping::sets_null},

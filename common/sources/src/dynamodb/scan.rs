@@ -1,5 +1,5 @@
 //! Reads the pages of `Scan` and `Query` requests.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, mapping::sets_null},
 };

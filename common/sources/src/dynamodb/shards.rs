@@ -1,7 +1,7 @@
 //! How far each shard of a stream has been read. The changes of an item are in order if parents are read before children.
 use std::collections::{BTreeMap, HashSet};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 /// The token of a position.

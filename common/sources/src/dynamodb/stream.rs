@@ -3,7 +3,7 @@
 //! The order of a position is the time, in milliseconds, before which the last complete round has seen all changes.
 use std::{collections::HashMap, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
     source::remote::Remote,

@@ -1,7 +1,7 @@
 //! A table's key and stream as DynamoDB describes them, and its columns as a sample shows them.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, dynamodb::MAX_SEGMENTS, mapping::declared_types},
 };

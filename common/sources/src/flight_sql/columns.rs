@@ -1,7 +1,7 @@
 //! The server's columns in types that tables can store.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     convert::{convert, storable_type, without_null_types},
     error::{Error, Result},
     storable::check_column,

@@ -1,7 +1,7 @@
 //! An authenticated connection to a Flight SQL server.
 use std::{error::Error as StdError, io, iter::successors, net::SocketAddr, path::Path, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     compute::on_network,
     error::{Error, ErrorKind, Result},
     rpc::{connect_external, connect_external_at, plain_endpoint},

@@ -1,7 +1,7 @@
 //! Lists the tables of a Flight SQL server.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::Remote,
     sql_text::quoted_identifier,

@@ -10,7 +10,7 @@ mod tests;
 
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     source::remote::{Remote, flight_sql, mapping::reads_unsupported_as_text},
 };

@@ -1,7 +1,7 @@
 //! How a server quotes names. In MySQL's dialect, `"town"` is a string.
 use std::time::{Duration, Instant};
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     source::{
         Secret,

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{ErrorKind, Result},
     rpc,
     source::{

@@ -1,10 +1,9 @@
 //! An API as a table: filters on the request columns choose the requests, and their responses are the rows.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::{Error, Result},
-    plan::source_scan::source_error,
     source::{
         json_path::JsonPath,
         remote::{
@@ -13,6 +12,7 @@ use ancho_common::{
         },
     },
 };
+use ancho_exec::plan::source_scan::source_error;
 use ancho_macros::async_trait;
 use arrow::{
     array::{RecordBatch, RecordBatchOptions},

@@ -1,7 +1,7 @@
 //! Receives the body of a response, in memory or in a temporary file.
 use std::{fmt::Display, mem::take, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     spool::SpoolFile,
 };

@@ -1,7 +1,7 @@
 //! Sends the requests of one source: credentials, redirects, retries and the meaning of a status.
 use std::{ops::Range, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     compute::on_network,
     error::{Error, ErrorKind, Result},
     source::{

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::{Secret, remote::http::Options},
 };

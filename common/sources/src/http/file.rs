@@ -4,13 +4,9 @@
 //! entity tags; otherwise one stream downloads it again and compares digests.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     object_stores::SourceFile,
-    plan::{
-        file_scan::{ColumnMapping, ScanFile, file_rows},
-        source_scan::source_error,
-    },
     source::{
         ReadOptions,
         remote::{
@@ -19,6 +15,8 @@ use ancho_common::{
         },
     },
 };
+use ancho_exec::plan::source_scan::source_error;
+use ancho_files::scan::{ColumnMapping, ScanFile, file_rows};
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
 use object_store::{ObjectMeta, ObjectStore};
@@ -47,7 +45,6 @@ pub async fn open(remote: &Remote) -> Result<(Arc<dyn ObjectStore>, ObjectMeta)>
 }
 
 /// [`open`], with a warning if the file is only a part of the answer.
-#[doc(hidden)]
 pub async fn open_with_warning(remote: &Remote) -> Result<(Arc<dyn ObjectStore>, ObjectMeta, Option<&'static str>)> {
     let options = Options::of(remote)?;
     let (store, has_next_page) =
@@ -69,7 +66,7 @@ pub async fn splits(store: &Arc<dyn ObjectStore>, mut whole: Part, parallelism: 
     let groups = if has_ranges(meta.e_tag.as_deref()) && !whole.file.in_order { parallelism.max(1) } else { 1 };
     let small = if meta.size <= SMALL_BYTES { meta.size } else { 0 };
     let content = SourceFile::new(Arc::clone(store), meta, String::new()).range(0..small).await?;
-    let encode = |splits: &[ancho_common::files::Split]| {
+    let encode = |splits: &[ancho_files::Split]| {
         let mut part = whole.clone();
         part.file.splits = splits.to_vec();
         Split::File(Box::new(part)).encode(&content)

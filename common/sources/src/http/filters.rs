@@ -1,7 +1,7 @@
 //! Which requests the filters of a scan choose. The filters are applied to the rows again.
 use std::collections::BTreeSet;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::http::Request,
 };

@@ -15,7 +15,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, http::Request},
 };

@@ -1,7 +1,7 @@
 //! The pauses between the tries of one request.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
     source::remote::http::Retries,

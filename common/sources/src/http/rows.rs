@@ -1,11 +1,11 @@
 //! The rows of an API's response.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
-    files::jsonl::rows_at,
     source::{json_path::JsonPath, remote::http::Request},
 };
+use ancho_files::jsonl::rows_at;
 use arrow::{
     array::{ArrayRef, Int32Array, RecordBatch, StringViewArray, TimestampMicrosecondArray, UInt32Array},
     compute::take,

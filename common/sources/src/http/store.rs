@@ -1,7 +1,7 @@
 //! One version of the file at a URL, as a read-only store for the readers of files.
 use std::{fmt, ops::Range, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
     source::remote::http::Options,

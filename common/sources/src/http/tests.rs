@@ -1,7 +1,7 @@
 //! The effects of the client's parameters, against a server on loopback that counts connections and requests.
 use std::{io, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{ErrorKind, Result},
     source::{
         Secret,

@@ -1,5 +1,5 @@
 //! A client of a REST catalog.
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     object_stores::AwsClient,
     source::{

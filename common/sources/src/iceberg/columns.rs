@@ -1,7 +1,7 @@
 //! The columns of an Iceberg table: their Arrow types, and where files have them.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use serde_json::Value as Json;
 

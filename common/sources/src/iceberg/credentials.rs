@@ -1,5 +1,5 @@
 //! The credentials in a catalog's description of a table.
-use ancho_common::object_stores::Credential;
+use ancho_core::object_stores::Credential;
 use serde::Deserialize;
 use serde_json::Value;
 

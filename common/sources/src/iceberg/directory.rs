@@ -1,7 +1,7 @@
 //! Finds the current metadata file of a table without a catalog.
 use std::io::{Cursor, Read};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     object_stores::store_error,
     source::remote::Remote,

@@ -1,7 +1,7 @@
 //! Lists the tables of a REST catalog, or of one of its namespaces.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, lake::Catalog},
 };

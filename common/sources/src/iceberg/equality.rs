@@ -3,7 +3,7 @@
 //! The deleted keys are collected up to a limit of memory, and the data file's key columns are read once for each such set.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::{
     array::{ArrayRef, AsArray, RecordBatch},
     compute::{is_null, nullif},

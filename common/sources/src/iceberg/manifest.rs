@@ -1,5 +1,5 @@
 //! Manifest lists and manifests, which are Avro files.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use apache_avro::{Reader, types::Value as Avro};
 
 use super::puffin::DeletionVector;

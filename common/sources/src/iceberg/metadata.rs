@@ -1,7 +1,7 @@
 //! The table metadata file, reduced to what the current snapshot needs.
 use std::collections::HashMap;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use serde::Deserialize;
 
 #[derive(Debug)]

@@ -15,7 +15,7 @@ mod transform;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, lake::Catalog, mapping::reads_unsupported_as_text},
 };

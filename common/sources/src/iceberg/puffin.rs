@@ -1,5 +1,5 @@
 //! Deletion vectors: bitmaps of deleted positions, in the blobs of Puffin files.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use roaring::RoaringTreemap;
 use serde::{Deserialize, Serialize};
 

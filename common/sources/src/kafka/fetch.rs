@@ -1,7 +1,7 @@
 //! Fetches from a partition, and finds out why a fetch was empty: the client only logs errors and hides throttling.
 use std::time::Duration;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use futures::FutureExt;
 use krafka::{ConsumerRecord, KrafkaError, consumer::Consumer, error::ErrorCode};
 

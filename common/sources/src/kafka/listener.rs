@@ -1,7 +1,7 @@
 //! Finds out which security protocol the brokers' ports have, to explain a failed connection. It sends no credentials.
 use std::{io, sync::Arc, time::Duration};
 
-use ancho_common::{error::Error, source::remote::debezium::KafkaOptions};
+use ancho_core::{error::Error, source::remote::debezium::KafkaOptions};
 use futures::future::join_all;
 use rustls::pki_types::ServerName;
 use tokio::{

@@ -6,7 +6,7 @@ mod security;
 
 use std::{fmt, mem::ManuallyDrop, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, debezium::TopicOptions},
 };

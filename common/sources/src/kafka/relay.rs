@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use krafka::ProxyConfig;
 use parking_lot::Mutex;
 use rustls::{ClientConfig, pki_types::ServerName};

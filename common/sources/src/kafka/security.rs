@@ -1,7 +1,7 @@
 //! TLS and SASL for Kafka's client.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::debezium::{SaslMechanism, TopicOptions},
 };

@@ -1,5 +1,5 @@
 //! When a token or credential is renewed, and how long it outlasts a failed renewal. Times are milliseconds since 1970.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 
 /// Assumed if the catalog does not tell. No session of AWS is shorter.
 const DEFAULT_LIFETIME_MS: u64 = 15 * 60_000;

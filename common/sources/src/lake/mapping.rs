@@ -1,7 +1,7 @@
 //! Finds a table's columns in a file that may have been written with an older schema, and converts their values.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     convert::convert,
     error::{Error, Result},
 };

@@ -18,7 +18,7 @@ pub mod vending;
 
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::datatypes::{DataType, Field, TimeUnit};
 
 /// A top-level column. Files that are older than a column have no values for it, so all are nullable.

@@ -1,10 +1,8 @@
 //! Reads a part of a Parquet file as rows of the table.
 use std::sync::Arc;
 
-use ancho_common::{
-    error::{Error, Result},
-    files::{ReadTask, Split, parquet::ParquetFile},
-};
+use ancho_core::error::{Error, Result};
+use ancho_files::{ReadTask, Split, parquet::ParquetFile};
 use arrow::{
     array::{BooleanArray, RecordBatch, RecordBatchOptions},
     compute::filter_record_batch,

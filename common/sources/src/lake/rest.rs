@@ -1,7 +1,7 @@
 //! Requests to the REST API of a catalog.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     compute::on_network,
     error::{Error, ErrorKind, Result},
     object_stores::AwsClient,

@@ -1,7 +1,7 @@
 //! The parts of a scan. They depend on the table's version and the request, but not on the size of the cluster.
 use std::ops::Range;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 

@@ -1,7 +1,7 @@
 //! The bucket, container or file system of a table. Paths in the table's metadata cannot leave it.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     object_stores::{SourceFile, open_store, store_error},
     source::remote::{Remote, lake},

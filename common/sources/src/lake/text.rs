@@ -1,5 +1,5 @@
 //! The text of types that no column can have, for `unsupported_type_action: string`.
-use ancho_common::files::parquet::variants_as_json;
+use ancho_files::parquet::variants_as_json;
 use arrow::{
     array::{ArrayRef, AsArray, StringArray},
     compute::cast,

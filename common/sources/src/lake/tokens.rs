@@ -1,5 +1,5 @@
 //! The OAuth tokens of this process, so that not every query logs in.
-use ancho_common::{clock::now_ms, error::Result};
+use ancho_core::{clock::now_ms, error::Result};
 use parking_lot::Mutex;
 use reqwest::{
     Body, Request,

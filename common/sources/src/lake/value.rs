@@ -1,5 +1,5 @@
 //! Single values: partition values, bounds and the literals of filters.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::{
     array::ArrayRef,
     compute::{CastOptions, cast_with_options},

@@ -1,7 +1,7 @@
 //! Storage with a catalog's credentials. Each process asks for its own and renews them, so that no plan contains any.
 use std::{fmt, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::{Error, Result},
     object_stores::{Credential, Vendor, is_aws_name, open_vended},

@@ -1,15 +1,15 @@
 //! The columns of a topic's messages: declared, taken from Avro schemas, or inferred from a sample of JSON.
-use ancho_common::{
+use ancho_core::{
     alter::VIEW_STATE,
     convert::{common_type, find_name},
     error::{Error, Result},
-    files::jsonl::messages as objects,
     source::remote::{
         Remote, mapping,
         messages::{MessageOptions, OnBad},
     },
     text_types::TextType,
 };
+use ancho_files::jsonl::messages as objects;
 use arrow::datatypes::{DataType, Field};
 
 use super::{

@@ -4,16 +4,16 @@
 //! good messages pay nothing for error handling.
 use std::{ops::Range, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     convert::{EpochUnit, convert},
     error::{Condition, Error, Result},
-    files::jsonl::messages::{self as objects, Objects},
     source::remote::{
         Remote,
         messages::{MessageOptions, ON_BAD_MESSAGE, OnBad},
     },
     text_types::TextType,
 };
+use ancho_files::jsonl::messages::{self as objects, Objects};
 use arrow::{
     array::{Array, ArrayRef, BinaryArray, StringViewArray, new_null_array},
     compute::{cast, interleave},

@@ -1,7 +1,7 @@
 //! Sorts messages by their encoding. JSON never begins with a zero byte, and the registry's wire format always does.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{
         Remote,

@@ -1,5 +1,5 @@
 //! Parses documents as the server stores them. Serde would take a field such as `$date` for extended JSON.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use mongodb::bson::{self, Bson, Document, RawDocument, Utf8Lossy};
 
 use super::values::ID;

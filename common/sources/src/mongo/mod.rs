@@ -10,7 +10,7 @@ mod values;
 
 use std::sync::Arc;
 
-use ancho_common::{error::Result, source::remote::Remote};
+use ancho_core::{error::Result, source::remote::Remote};
 
 pub(crate) use self::scan::read;
 use self::table::{MongoTable, Purpose};

@@ -1,7 +1,7 @@
 //! Reads documents: from one snapshot for as long as the server keeps that, and then as they are.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, mapping::sets_null},
 };

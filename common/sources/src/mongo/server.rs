@@ -1,7 +1,7 @@
 //! Connections, what the server tells about itself, and what its failures mean.
 use std::{path::Path, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     compute::on_network,
     error::{Error, ErrorKind, Result, server_selection_cause},
     source::remote::{

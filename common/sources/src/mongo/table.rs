@@ -1,7 +1,7 @@
 //! A collection at one time, with the columns that its documents have and those that the dataset declares.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{
         Remote,

@@ -1,5 +1,5 @@
 //! Aggregates that MySQL computes as Ancho does.
-use ancho_common::plan::source_scan::provider::{Aggregation, Output};
+use ancho_exec::plan::source_scan::provider::{Aggregation, Output};
 use arrow::datatypes::Schema;
 
 use super::{

@@ -1,7 +1,7 @@
 //! The columns, key and size of a table or view.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, mysql::table_name},
 };

@@ -1,7 +1,7 @@
 //! Builds an Arrow array from values of the binary protocol. Each is checked, since the table may have been altered.
 use std::mem;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::mysql::ZeroDates,
 };

@@ -1,7 +1,7 @@
 //! Connections to the server: over TCP only, read-only, and with a session that does not depend on its settings.
 use std::{net::IpAddr, ops::Deref, panic::AssertUnwindSafe, path::PathBuf, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     compute::on_network,
     error::{Error, Result, panic_text},
     source::remote::{

@@ -2,7 +2,7 @@
 //!
 //! A constant always has the column's own type and precision, so that the server neither casts the column nor rounds
 //! the constant for an index. Floats are left out: the server does both to them.
-use ancho_common::source::remote::mysql::ZeroDates;
+use ancho_core::source::remote::mysql::ZeroDates;
 use chrono::{NaiveDateTime, NaiveTime, SubsecRound};
 
 use super::{

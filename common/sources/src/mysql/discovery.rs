@@ -1,7 +1,7 @@
 //! The tables of a database, or of all databases if the source names none.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{ErrorKind, Result},
     source::remote::Remote,
 };

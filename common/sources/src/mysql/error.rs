@@ -1,7 +1,7 @@
 //! What a failure of the server or of the connection means for the caller.
 use std::io;
 
-use ancho_common::error::{Error, ErrorKind};
+use ancho_core::error::{Error, ErrorKind};
 use mysql_async::{DriverError, Error as ClientError, IoError};
 use rustls::CertificateError;
 

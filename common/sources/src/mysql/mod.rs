@@ -18,7 +18,7 @@ mod virtual_columns;
 
 use std::sync::Arc;
 
-use ancho_common::{error::Result, source::remote::Remote};
+use ancho_core::{error::Result, source::remote::Remote};
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
 

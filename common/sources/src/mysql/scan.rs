@@ -1,7 +1,7 @@
 //! Reads a split: runs its statement as a prepared one, and streams the rows into batches.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, mapping::sets_null, mysql::ConnectOptions},
 };

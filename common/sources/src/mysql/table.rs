@@ -1,11 +1,11 @@
 //! A table or view, and the statements that scan it. It holds no connection: each statement sees the latest state.
 use std::ops::RangeInclusive;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
-    plan::source_scan::provider::Aggregation,
     source::remote::Remote,
 };
+use ancho_exec::plan::source_scan::provider::Aggregation;
 use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;

@@ -1,5 +1,5 @@
 //! The MySQL types that can be read, their Arrow types, and the expressions that read them.
-use ancho_common::source::remote::{Remote, mapping::reads_unsupported_as_text};
+use ancho_core::source::remote::{Remote, mapping::reads_unsupported_as_text};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
 
 use super::quote;

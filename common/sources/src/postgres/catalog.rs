@@ -1,7 +1,7 @@
 //! What the server's catalog says about a table.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{
         Remote,

@@ -1,7 +1,7 @@
 //! Builds an Arrow array from values in PostgreSQL's binary form, as `COPY` sends them, or in the text form of `pgoutput`.
 use std::{mem, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     calendar::written_intervals,
     error::{Error, Result},
 };

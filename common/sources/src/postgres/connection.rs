@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::remote::postgres::{ConnectSettings, SslMode},
 };
@@ -85,7 +85,7 @@ impl Connection {
 
 /// Connects and authenticates.
 pub(super) async fn connect(options: &ConnectSettings) -> Result<Connection> {
-    ancho_common::compute::on_network(Box::pin(establish(options))).await
+    ancho_core::compute::on_network(Box::pin(establish(options))).await
 }
 
 async fn establish(options: &ConnectSettings) -> Result<Connection> {

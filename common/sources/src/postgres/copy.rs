@@ -1,7 +1,7 @@
 //! Reads a split by `COPY … TO STDOUT (FORMAT binary)`.
 use std::{pin::Pin, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, postgres::ConnectSettings},
 };

@@ -1,5 +1,5 @@
 //! Comparisons that PostgreSQL evaluates as Ancho does, or that keep more rows.
-use ancho_common::plan::source_scan::provider::Output;
+use ancho_exec::plan::source_scan::provider::Output;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::{

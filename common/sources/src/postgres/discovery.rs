@@ -1,7 +1,7 @@
 //! The tables of a database, and what its administrator must change so that they can be followed.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, postgres::ConnectSettings},
 };

@@ -1,7 +1,7 @@
 //! What a failure of the server or of the connection means for the caller.
 use std::{error::Error as _, io};
 
-use ancho_common::error::{Error, ErrorKind};
+use ancho_core::error::{Error, ErrorKind};
 
 /// An error that the server reported.
 pub(super) fn of_sqlstate(code: &str, message: &str) -> Error {

@@ -22,7 +22,7 @@ pub(crate) mod write;
 
 use std::sync::Arc;
 
-use ancho_common::{error::Result, postgres::binary as values, source::remote::Remote};
+use ancho_core::{error::Result, postgres::binary as values, source::remote::Remote};
 
 pub(crate) use self::copy::read;
 use self::table::PostgresTable;

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     compute::network,
     error::{Error, Result},
     source::remote::postgres::ConnectSettings,

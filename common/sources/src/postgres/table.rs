@@ -1,15 +1,15 @@
 //! One state of a table: a transaction that exports its snapshot and keeps the table locked against DDL.
 use std::{fmt, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
-    plan::source_scan::provider::{Aggregation, Output},
     source::remote::{
         Remote,
         mapping::{declared_type, sets_null},
         postgres::ConnectSettings,
     },
 };
+use ancho_exec::plan::source_scan::provider::{Aggregation, Output};
 use ancho_macros::async_trait;
 use arrow::datatypes::{DataType, SchemaRef};
 use bytes::Bytes;

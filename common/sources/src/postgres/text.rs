@@ -3,7 +3,7 @@
 //! Times are counted as in the binary forms, so that both pass the same checks.
 use std::{borrow::Cow, fmt::Write, net::IpAddr, str::FromStr};
 
-use ancho_common::{
+use ancho_core::{
     calendar::instants::{DAY, nanoseconds},
     convert::time::{wire_time, wire_timestamp},
 };

@@ -1,7 +1,7 @@
 //! The PostgreSQL types that can be read, and their Arrow types.
 use std::sync::Arc;
 
-use ancho_common::storable::INTERVAL;
+use ancho_core::storable::INTERVAL;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, Field, TimeUnit};
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
 //! Writes an aggregation as a query.
-use ancho_common::plan::source_scan::provider::{Aggregation, Output};
+use ancho_exec::plan::source_scan::provider::{Aggregation, Output};
 use datafusion::logical_expr::TableProviderFilterPushDown;
 
 use super::Translator;

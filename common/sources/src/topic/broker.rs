@@ -1,5 +1,5 @@
 //! What a scheduler asks of the brokers: offsets, a sample of messages, and the place of a bad one.
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::{Error, Result},
     source::remote::{

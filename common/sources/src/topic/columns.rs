@@ -1,5 +1,5 @@
 //! The columns of a topic's table that do not come from the message's value.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{
         Remote,

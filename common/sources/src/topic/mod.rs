@@ -14,7 +14,7 @@ mod pool;
 mod rows;
 mod scan;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{
         Remote,

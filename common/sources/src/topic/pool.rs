@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     compute::{network, on_network},
     error::{Error, Result},
     source::remote::{Remote, kafka::position::Range},

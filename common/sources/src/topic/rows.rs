@@ -1,7 +1,7 @@
 //! The rows of a topic's messages: the decoded values beside the columns that come from Kafka's record.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::remote::{
         Remote,

@@ -1,7 +1,7 @@
 //! Ranges of a topic's offsets as a table with the columns of a dataset, and the splits that read them.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::kafka::position::Range,
 };

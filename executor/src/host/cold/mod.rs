@@ -7,7 +7,7 @@ mod usage;
 
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     cold_tier::{self, ColdSettings},
     ids::TableId,
     table_options::TableOptions,

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use ancho_common::ids::TableId;
+use ancho_core::ids::TableId;
 use cayenne::{CompactionResources, Partition, TierFile};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, warn};

@@ -1,7 +1,7 @@
 //! Tells the leader which objects of cold tiers, journals and snapshots this executor may still read.
 use std::{collections::BTreeSet, fs, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     cold_tier::{ColdUsage, USAGE_CALL, parse_key},
     error::{Error, Result},
     ids::PartitionId,

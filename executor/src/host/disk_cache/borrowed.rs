@@ -2,7 +2,7 @@
 //! not filled here until the cluster has given it up.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     ids::PartitionId,
     node_calls::{decode, encode},
     probe::BORROWED_CALL,

@@ -12,7 +12,7 @@ mod work;
 
 use std::collections::{HashMap, HashSet};
 
-use ancho_common::{ids::PartitionId, release::ClusterVersion};
+use ancho_core::{ids::PartitionId, release::ClusterVersion};
 use cayenne::StoreFolder;
 use parking_lot::Mutex;
 use tokio::sync::Notify;

@@ -1,7 +1,7 @@
 //! What others are told of the disk cache.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     compute::Compute,
     ids::PartitionId,
     node_calls::{NodeCalls, decode, encode},

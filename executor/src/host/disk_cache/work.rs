@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{error::Result, ids::PartitionId};
+use ancho_core::{error::Result, ids::PartitionId};
 use cayenne::{CachedFile, Eviction, Partition, StoreFolder};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;

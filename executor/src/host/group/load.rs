@@ -4,12 +4,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     compute_group::{END_EXPORT_CALL, PartitionSource, SOURCE_CALL},
     error::{Error, ErrorKind, Result},
     node_calls::{self, decode, encode},
-    plan::host::ScanPartition,
 };
+use ancho_exec::plan::host::ScanPartition;
 use ancho_proto::v1::{self as proto, ExportRequest};
 use cayenne::{
     InstallOptions, Partition, PartitionManifest, PinnedVersion, StoreFolder, Tuning,

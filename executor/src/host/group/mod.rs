@@ -12,13 +12,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     compute_group::PartitionSource,
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, WriteId},
     node_calls,
-    plan::host::ScanPartition,
 };
+use ancho_exec::plan::host::ScanPartition;
 use bytes::Bytes;
 use cayenne::{Partition, PinnedVersion, StoreFolder, transfer::CachedPartition};
 use futures::future::{BoxFuture, try_join_all};

@@ -4,7 +4,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     compute_group::DROPPED_CALL,
     error::Result,
     ids::PartitionId,

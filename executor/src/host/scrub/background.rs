@@ -1,7 +1,7 @@
 //! Runs passes at the priority of long queries, since hashing takes a good part of a core.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     compute::{Compute, task::on_long_threads},
     error::Result,
 };

@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     compute::Compute,
     node_calls::{NodeCalls, encode},
@@ -47,7 +47,6 @@ const SMALLEST_READ: u64 = 64 << 10;
 
 /// How an executor scrubs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ScrubOptions {
     /// Without it nothing is reread, and no single file is repaired.
     pub enabled: bool,

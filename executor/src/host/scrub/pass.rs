@@ -4,7 +4,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     compute::Compute,
     scrub::{Finding, FindingKind, FindingState},

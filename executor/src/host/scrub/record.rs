@@ -1,7 +1,7 @@
 //! The scrub's progress and findings, kept in `scrub.json` in the data directory. Losing the file costs one more pass.
 use std::{fs, io, path::Path, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     ids::PartitionId,
     scrub::{Finding, FindingKind, FindingState, ScrubStatus},
 };

@@ -5,7 +5,7 @@
 //! partition is served as before, and nothing is deleted.
 use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     ids::PartitionId,
     scrub::{FindingKind, FindingState},

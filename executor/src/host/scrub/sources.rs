@@ -1,13 +1,13 @@
 //! The places that may have a valid copy of a data file, and this executor as such a place for others.
 use std::{io, ops::Range, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::PartitionId,
     node_calls::{self, NodeCalls, decode, encode},
-    plan::channels::Channels,
     scrub::{FileRange, PackedSources, READ_CALL, SOURCES_CALL},
 };
+use ancho_exec::plan::channels::Channels;
 use ancho_macros::async_trait;
 use bytes::Bytes;
 use cayenne::{FileSource, ManifestFile, Partition};

@@ -1,5 +1,6 @@
 //! The part of an update that brings only row IDs and the values of some columns.
-use ancho_common::{error::Result, plan::changes::UpdateForm};
+use ancho_core::error::Result;
+use ancho_exec::plan::changes::UpdateForm;
 use arrow::array::RecordBatch;
 
 use super::{PartWriter, fault};

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::snapshot::{StoredObject, pack::Addresses};
+use ancho_core::snapshot::{StoredObject, pack::Addresses};
 use cayenne::{LARGEST_TAIL_FILE, StagedManifest};
 use uuid::Uuid;
 

@@ -1,7 +1,7 @@
 //! Puts what one call uploads of several partitions into one pack, or into a few if it is much.
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     ids::{PartitionId, WriteId},
     snapshot::{

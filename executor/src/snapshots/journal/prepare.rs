@@ -1,7 +1,7 @@
 //! A partition's share of a pack: its large files are uploaded, and its small ones are read.
 use std::{collections::BTreeSet, time::Instant};
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     snapshot::{StoredObject, pack::Addresses},
 };

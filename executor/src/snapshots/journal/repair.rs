@@ -1,7 +1,7 @@
 //! A journal as the source of a repair, which asks for a file without having read a manifest.
 use std::{io, ops::Range, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{ErrorKind, Result},
     snapshot::StoredObject,
 };

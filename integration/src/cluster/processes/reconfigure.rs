@@ -66,13 +66,11 @@ impl Processes {
     }
 
     /// Starts another executor, without waiting for it.
-    #[doc(hidden)]
     pub fn add_executor(&mut self) -> anyhow::Result<()> {
         self.add_executor_with("")
     }
 
     /// Starts another executor with more flags, without waiting for it.
-    #[doc(hidden)]
     pub fn add_executor_with(&mut self, flags: &str) -> anyhow::Result<()> {
         let (builder, index) = (&self.builder, self.executors.len());
         let binary = builder.binary.clone().map_or_else(binary, Ok)?;

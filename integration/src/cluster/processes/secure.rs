@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     identity::ADMIN,
     tls::{CA_FILE, authority},
 };

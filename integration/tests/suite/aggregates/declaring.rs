@@ -1,7 +1,7 @@
 //! Declaring views by SQL and in a spec, and what `ALTER TABLE` and transactions do with them.
 use std::fs;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::ensure;
 

@@ -1,5 +1,5 @@
 //! Tables with a primary key: one row per key, whoever writes.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, client::single_integer, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{bail, ensure};
 use futures::future::try_join_all;

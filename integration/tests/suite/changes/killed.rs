@@ -1,7 +1,7 @@
 //! Nodes killed while a statement changes rows of all partitions: it happens everywhere or nowhere.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client, Failure,
     cluster::processes::{ProcessBuilder, Processes},

@@ -1,5 +1,5 @@
 //! What each form of statement does, and what is refused without a trace.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, ensure};
 

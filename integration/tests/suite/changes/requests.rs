@@ -1,5 +1,5 @@
 //! What became of a request: a repeated one is applied once, and a client can look it up.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, client::single_integer, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, ensure};
 

@@ -95,7 +95,7 @@ impl SmallDisk {
     /// Takes all of it but `free` bytes.
     pub(crate) fn fill(&self, free: u64) -> anyhow::Result<()> {
         fs::write(self.ballast(), [])?;
-        let bytes = ancho_common::disk::Disk::of(&self.dir, free)?.usable_bytes();
+        let bytes = ancho_core::disk::Disk::of(&self.dir, free)?.usable_bytes();
         match fs::write(self.ballast(), vec![0; usize::try_from(bytes)?]) {
             // The node has written meanwhile.
             Err(error) if error.kind() == std::io::ErrorKind::StorageFull => Ok(()),

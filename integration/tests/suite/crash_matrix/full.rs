@@ -2,7 +2,7 @@
 mod derived_files;
 mod evicted;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, client::single_integer, cluster::processes::binary};
 
 use super::*;

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Answer, Client, wait_until};
 use anyhow::{bail, ensure};
 use futures::future::{join_all, try_join_all};

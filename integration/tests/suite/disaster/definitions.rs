@@ -1,7 +1,7 @@
 //! `SHOW CREATE TABLE` gives a statement that creates the same table.
 use std::fs;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, client::first_column, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, ensure};
 

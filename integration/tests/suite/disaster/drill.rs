@@ -1,7 +1,7 @@
 //! A restore from a copy of the store leaves the original's locations, executors and sources alone.
 use std::{path::Path, process::Command};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! A cluster with its catalog on S3 loses its schedulers in three ways, and gets its 400 rows back each time.
 use std::{fs, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     cluster::{in_process::ClusterBuilder, processes::Processes},

@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::single_integer,

@@ -1,5 +1,5 @@
 //! `ANALYZE`, and joins that collect statistics inside a transaction.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::ensure;
 

@@ -1,7 +1,7 @@
 //! Tables as they were: by version and by time, within the retention.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, bail, ensure};
 

@@ -1,7 +1,7 @@
 //! Cases of storage that other systems got wrong, through a cluster.
 use std::{fs, sync::Arc, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
     run, turns, wait_until,

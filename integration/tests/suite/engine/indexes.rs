@@ -1,7 +1,7 @@
 //! Secondary indexes: declared in SQL and in specs, used where all their columns have values, and never a reason for other rows.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, ensure};
 

@@ -5,7 +5,7 @@ use std::{
     process::Command,
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_executor::verify_directory;
 use ancho_integration::{
     Client,

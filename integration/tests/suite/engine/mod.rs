@@ -12,7 +12,7 @@ mod settings;
 mod uncommitted;
 mod updates;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Answer, Client};
 use anyhow::bail;
 use arrow::util::display::{ArrayFormatter, FormatOptions};

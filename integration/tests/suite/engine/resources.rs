@@ -1,5 +1,5 @@
 //! Short of memory or disk a statement fails, with a clear error; the others and the process go on.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, client::single_integer, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{bail, ensure};
 

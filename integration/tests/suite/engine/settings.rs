@@ -1,5 +1,5 @@
 //! Parameters of tables, given in SQL and in specs: in effect on the executors, or refused with the reason.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, client::single_integer, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::ensure;
 

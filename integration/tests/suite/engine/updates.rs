@@ -1,5 +1,6 @@
 //! `UPDATE` and `MERGE` of some columns read and encode only those, and give the rows that whole ones give.
-use ancho_common::{error::ErrorKind, plan::host::ScanPartition};
+use ancho_core::error::ErrorKind;
+use ancho_exec::plan::host::ScanPartition;
 use ancho_integration::{
     Client,
     cluster::in_process::{Cluster, ClusterBuilder},

@@ -1,5 +1,5 @@
 //! Clauses and names have the meaning that they have in PostgreSQL or DuckDB, or are refused.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::ensure;
 

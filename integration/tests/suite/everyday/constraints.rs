@@ -71,7 +71,7 @@ fn writes_keep_constraints_and_return_their_rows() {
 mod full {
     use std::{fs, sync::Arc};
 
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
     use arrow::array::{ArrayRef, Int32Array, RecordBatch};
     use futures::future::{join_all, try_join_all};
 

@@ -1,5 +1,5 @@
 //! Notices over HTTP and Flight SQL: clauses without effect, and the DDL that a rollback leaves.
-use ancho_common::notice::Notices;
+use ancho_core::notice::Notices;
 use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};

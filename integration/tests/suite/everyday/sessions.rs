@@ -1,5 +1,5 @@
 //! Settings of sessions: who sees them, what they do, and what is refused.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     client::{Client, first_column},
     cluster::in_process::ClusterBuilder,

@@ -1,7 +1,7 @@
 //! The cold tier on a real S3 server, while the store, executors and schedulers fail.
 use std::{fs, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{first_column, single_integer},

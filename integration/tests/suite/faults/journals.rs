@@ -1,7 +1,7 @@
 //! `durability: object_store`: what is acknowledged survives the loss of every executor.
 use std::{fs, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     client::{first_column, single_integer},
     object_store::S3Server,

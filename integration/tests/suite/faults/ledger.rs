@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{Failure, sorted_rows},

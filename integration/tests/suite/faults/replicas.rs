@@ -1,7 +1,7 @@
 //! `replicas: R`: the loss of a copy costs no row and no statement.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{client::single_integer, gate, run, turns, wait_until};
 use anyhow::ensure;
 

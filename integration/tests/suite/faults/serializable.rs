@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::single_integer,

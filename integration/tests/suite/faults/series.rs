@@ -3,7 +3,7 @@
 //! `ANCHO_FAULT_ROUNDS` repeats the series with other victims; `ANCHO_FAULT_ONLY=Isolate,Kill` keeps the faults so named.
 use std::{path::Path, sync::Arc, time::Duration};
 
-use ancho_common::snapshot::{Head, SnapshotSet};
+use ancho_core::snapshot::{Head, SnapshotSet};
 use ancho_integration::{
     Client,
     client::single_integer,

@@ -2,7 +2,7 @@
 //! columns have a secondary index and a maintained aggregate.
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client, Failure,
     client::{first_column, sorted_rows},

@@ -1,5 +1,5 @@
 //! Bulk ingestion as ADBC drivers do it.
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 use ancho_integration::{Client, Failure, client};
 use arrow::array::RecordBatch;
 use arrow_flight::{

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Answer, Client, Failure, client};
 use anyhow::{Context, anyhow, bail, ensure};
 use arrow::util::display::{ArrayFormatter, FormatOptions};

@@ -1,6 +1,7 @@
 //! CSV files as people publish them: what is detected, what is said about it, and that the advice works.
-use ancho_common::{convert::type_name, source::SourceSpec};
-use ancho_connectors::{Columns, file::Splits};
+use ancho_connectors::file::Splits;
+use ancho_core::{convert::type_name, source::SourceSpec};
+use ancho_files::Columns;
 use ancho_integration::run;
 use anyhow::{Result, ensure};
 use arrow::util::display::{ArrayFormatter, FormatOptions};

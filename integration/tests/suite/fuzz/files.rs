@@ -1,11 +1,11 @@
 //! Detects the layout and types of CSV and JSON files, and reads them as detected.
 use std::sync::Arc;
 
-use ancho_common::{
-    files::{Inspect, ReadTask, Values, inspect, read},
+use ancho_core::{
     object_stores::SourceFile,
     source::{Format, ReadOptions},
 };
+use ancho_files::{Inspect, ReadTask, Values, inspect, read};
 use arrow::datatypes::{DataType, Field, Schema};
 use futures::TryStreamExt;
 use object_store::{ObjectStoreExt, memory::InMemory, path::Path};
@@ -38,7 +38,7 @@ async fn load(bytes: &[u8], format: Format) -> anyhow::Result<()> {
             Values::Typed { data_type, .. } | Values::Nested { data_type, .. } => data_type.clone(),
             Values::Text(guess) => guess.data_type().unwrap_or(DataType::Utf8),
         };
-        Field::new(&column.name, ancho_common::convert::without_null_types(&data_type), true)
+        Field::new(&column.name, ancho_core::convert::without_null_types(&data_type), true)
     });
     let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
     for split in found.splits {
@@ -58,8 +58,8 @@ fn fuzz(name: &str, seeds: &[&[u8]], format: Format) {
     fuzz_bytes(name, &seeds, |_, bytes| {
         let Err(error) = runtime.block_on(load(bytes, format)) else { return true };
         // The panic of a task arrives as an internal error.
-        let kind = error.downcast_ref::<ancho_common::error::Error>().map(|error| error.kind);
-        assert_ne!(kind, Some(ancho_common::error::ErrorKind::Internal), "{error}");
+        let kind = error.downcast_ref::<ancho_core::error::Error>().map(|error| error.kind);
+        assert_ne!(kind, Some(ancho_core::error::ErrorKind::Internal), "{error}");
         false
     });
 }

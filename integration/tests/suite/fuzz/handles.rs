@@ -1,8 +1,8 @@
 //! Statement handles, which clients send back, and the Arrow IPC messages in them.
 use std::sync::Arc;
 
-use ancho_common::{error::ErrorKind, ipc, schema};
-use ancho_scheduler::frontend::{StatementKind, handle::StatementHandle};
+use ancho_core::{error::ErrorKind, ipc, schema};
+use ancho_frontend::{StatementKind, handle::StatementHandle};
 use arrow::{
     array::{ArrayRef, Int64Array, ListArray, NullArray, RecordBatch, StringArray, StructArray},
     compute::cast,

@@ -1,7 +1,7 @@
 //! Manifests and snapshot documents. The seeds are those that release e145004 wrote.
 use std::{fs, path::Path, process::Command};
 
-use ancho_common::{
+use ancho_core::{
     schema,
     snapshot::{Head, SnapshotSet},
 };

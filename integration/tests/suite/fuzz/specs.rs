@@ -2,7 +2,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_cli::values;
-use ancho_common::{
+use ancho_core::{
     duration,
     partition::{PartitionSpec, Partitioner, key},
     spec::{ClusterSpec, settings},

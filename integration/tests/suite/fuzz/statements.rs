@@ -1,9 +1,7 @@
 //! SQL extensions, placeholders, scripts, and the shell's splitter.
 use ancho_cli::shell::split::split;
-use ancho_scheduler::{
-    Statement,
-    frontend::{placeholders::number_placeholders, script::Script},
-};
+use ancho_frontend::{placeholders::number_placeholders, script::Script};
+use ancho_scheduler::Statement;
 
 use super::runner::{fuzz_text, on_large_stack};
 

@@ -1,8 +1,8 @@
 //! The sample log: how each command is encoded, which version it needs, and what applying it does.
 use std::{collections::BTreeSet, fs};
 
-use ancho_common::{ids::RequestId, release::ClusterVersion};
-use ancho_scheduler::state::{AnyCommand, AnyRequest, ClusterState, Command};
+use ancho_control::state::{AnyCommand, AnyRequest, ClusterState, Command};
+use ancho_core::{ids::RequestId, release::ClusterVersion};
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 use uuid::Uuid;

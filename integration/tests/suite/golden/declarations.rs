@@ -1,7 +1,7 @@
 //! The declarations of serialised types, read from the source. Samples miss private types and fields omitted when empty.
 use std::{collections::BTreeSet, fs};
 
-use ancho_common::release::ClusterVersion;
+use ancho_core::release::ClusterVersion;
 use anyhow::{Context, ensure};
 
 use super::{NEWEST, check, files, golden, workspace};

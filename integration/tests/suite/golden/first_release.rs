@@ -2,11 +2,11 @@
 use std::{collections::BTreeSet, fs, process};
 
 use ancho_cli::local::ClusterFile;
-use ancho_common::{
+use ancho_control::state::{AnyRequest, ClusterState};
+use ancho_core::{
     snapshot::{Head, SnapshotSet},
     spec::DatasetSpec,
 };
-use ancho_scheduler::state::{AnyRequest, ClusterState};
 use anyhow::{Context, ensure};
 use cayenne::{PartitionManifest, StagedManifest};
 use rusqlite::Connection;

@@ -12,7 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::release::{ClusterVersion, Release};
+use ancho_core::release::{ClusterVersion, Release};
 use anyhow::{Context, bail, ensure};
 
 /// The highest cluster version of this source tree.

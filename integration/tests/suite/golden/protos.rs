@@ -1,7 +1,7 @@
 //! The `.proto` files: nothing that a version has may change, and additions need a new version.
 use std::{collections::BTreeSet, fs, path::Path};
 
-use ancho_common::release::{ClusterVersion, Release};
+use ancho_core::release::{ClusterVersion, Release};
 use anyhow::ensure;
 
 use super::{NEWEST, check, check_file, files, golden, workspace};

@@ -1,9 +1,9 @@
 //! What running code writes: the SQLite schemas of `raft.db` and of a metastore, and statement handles.
 use std::{path::Path, sync::Arc};
 
-use ancho_common::schema::to_hex;
+use ancho_core::schema::to_hex;
+use ancho_frontend::{StatementKind, handle::StatementHandle};
 use ancho_integration::{cluster::processes::ProcessBuilder, run, turns};
-use ancho_scheduler::frontend::{StatementKind, handle::StatementHandle};
 use anyhow::{Context, ensure};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use rusqlite::Connection;

@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::ErrorKind::{Conflict, Unavailable, Unknown};
+use ancho_core::error::ErrorKind::{Conflict, Unavailable, Unknown};
 use ancho_integration::{
     Client,
     client::{Failure, sorted_rows},

@@ -6,7 +6,7 @@ mod refused;
 
 use std::{fs, process::Command, time::Duration};
 
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 use ancho_integration::{
     Client,
     client::single_integer,

@@ -1,7 +1,7 @@
 //! What is beyond a limit is refused with the limit's name, and the cluster goes on.
 use std::{fs, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{run, turns, wait_until};
 use anyhow::{Context, ensure};
 use tokio::time::sleep;

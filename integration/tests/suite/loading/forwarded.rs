@@ -1,7 +1,7 @@
 //! Large ingestions, which the executors convert and route.
 use std::sync::Arc;
 
-use ancho_common::error::{Condition, ErrorKind};
+use ancho_core::error::{Condition, ErrorKind};
 use ancho_integration::{
     Client,
     client::single_integer,

@@ -1,7 +1,7 @@
 //! Datasets with `mode: memory`.
 use std::{fs, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{client::first_column, cluster::processes::ProcessBuilder, run, turns, wait::wait_until};
 use anyhow::ensure;
 

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{client::first_column, cluster::in_process::ClusterBuilder, run, sources::write_file, turns};
 use anyhow::{Context, ensure};
 use tokio::time::{sleep, timeout};

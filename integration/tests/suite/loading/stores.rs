@@ -1,7 +1,7 @@
 //! How files travel from and to stores: bounded reads, stated settings, and writes that replace nothing.
 use std::{fs, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::ErrorKind,
     object_stores::{NewFile, SourceFile, open_store},
     spec::{Secret, SourceSpec},

@@ -2,7 +2,7 @@
 mod full {
     use std::time::Duration;
 
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
     use ancho_integration::{cluster::processes::ProcessBuilder, run, turns, wait_until};
     use anyhow::{Context, ensure};
 

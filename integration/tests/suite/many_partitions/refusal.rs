@@ -1,7 +1,7 @@
 //! A statement that would give a table too many partitions is refused, and a write needs only the owners that it touches.
 use std::{fs, sync::Arc, time::Duration};
 
-use ancho_common::{error::ErrorKind, partition::limit::MAX_PARTITIONS};
+use ancho_core::{error::ErrorKind, partition::limit::MAX_PARTITIONS};
 use ancho_integration::{
     Client, Failure,
     client::{first_column, single_integer},

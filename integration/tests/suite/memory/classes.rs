@@ -1,7 +1,7 @@
 //! The memory cap and the spill quota of a workload class.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{Failure, single_integer},

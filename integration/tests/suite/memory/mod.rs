@@ -4,7 +4,7 @@ mod eviction;
 mod neighbours;
 mod tpch;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, client::single_integer, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, ensure};
 use arrow::util::display::array_value_to_string;

@@ -1,7 +1,7 @@
 //! `system.clustering_advice`, `ALTER TABLE … CLUSTER BY`, which follows it, and the order that a table takes on by itself.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{first_column, single_integer, sorted_rows},

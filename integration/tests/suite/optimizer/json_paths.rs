@@ -1,8 +1,8 @@
 //! Constant JSON paths come from path columns, wherever the documents have been. `generated` compares many more with oracles.
 use std::{fs, path::Path, sync::Arc};
 
-use ancho_common::json_paths::{Lookup, Part, PathColumn};
 use ancho_integration::{Client, client::sorted_rows, cluster::in_process::ClusterBuilder, run, turns};
+use ancho_types::json_paths::{Lookup, Part, PathColumn};
 use anyhow::{Context, ensure};
 use arrow::{datatypes::DataType, util::display::array_value_to_string};
 use cayenne::{Partition, PartitionOptions, ScanRequest};

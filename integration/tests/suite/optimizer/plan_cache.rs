@@ -1,7 +1,7 @@
 //! A repeated query is not planned again, and still sees everything that has changed.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Answer, Client,
     client::{first_column, single_integer},

@@ -1,5 +1,5 @@
 //! A query's tasks, streams and messages follow its data, on two executors and on four.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::ensure;
 

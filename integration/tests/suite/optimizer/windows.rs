@@ -1,6 +1,6 @@
 //! Over a large table: a top-k reads few rows whole, the first row of each group needs no sort, and a hot window partition is
 //! shared among tasks. The SQL corpus compares the answers with DuckDB's.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, bail, ensure};
 

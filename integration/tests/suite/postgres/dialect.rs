@@ -1,7 +1,7 @@
 //! The setting `dialect`: PostgreSQL's answers where it is set, and the released ones elsewhere.
 use std::collections::HashMap;
 
-use ancho_common::{calendar::precision::Precision, dialect::Declared};
+use ancho_core::{calendar::precision::Precision, dialect::Declared};
 use ancho_integration::{
     client::{Client as Flight, first_column},
     cluster::in_process::ClusterBuilder,

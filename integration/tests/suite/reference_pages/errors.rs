@@ -1,5 +1,5 @@
 //! The tables of `docs/errors.md`.
-use ancho_common::error::{Condition, ErrorKind, Refinement};
+use ancho_core::error::{Condition, ErrorKind, Refinement};
 
 use super::check_page;
 

@@ -1,5 +1,5 @@
 //! The tables of `docs/table-options.md` match the declaration of `TableOptions`.
-use ancho_common::table_options::{Group, reference};
+use ancho_core::table_options::{Group, reference};
 
 use super::check_page;
 

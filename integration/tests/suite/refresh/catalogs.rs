@@ -3,7 +3,7 @@ mod full;
 
 use std::time::Duration;
 
-use ancho_common::spec::{ClusterSpec, Document};
+use ancho_core::spec::{ClusterSpec, Document};
 use ancho_integration::{
     Client, client::sorted_rows, cluster::in_process::ClusterBuilder, postgres::Postgres, run, turns, wait_until,
 };

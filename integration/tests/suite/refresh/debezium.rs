@@ -5,7 +5,7 @@ mod full {
 
     use std::{sync::Arc, time::Duration};
 
-    use ancho_common::{
+    use ancho_core::{
         error::{Error, ErrorKind},
         source::{
             Secret,

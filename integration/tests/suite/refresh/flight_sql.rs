@@ -1,7 +1,7 @@
 //! Datasets of another cluster, through Flight SQL.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     release::ClusterVersion,
     spec::{ClusterSpec, SourceSpec},
 };

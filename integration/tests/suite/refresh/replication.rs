@@ -3,7 +3,7 @@ mod full;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind},
     source::{
         Secret,

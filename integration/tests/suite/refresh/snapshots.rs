@@ -7,7 +7,7 @@ mod full {
         time::Duration,
     };
 
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
     use ancho_integration::{
         Client,
         client::single_integer,

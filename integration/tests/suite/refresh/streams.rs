@@ -3,7 +3,7 @@ mod full;
 
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client, client::first_column, cluster::in_process::ClusterBuilder, postgres::Postgres, run, turns, wait_until,
 };

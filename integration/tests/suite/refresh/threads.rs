@@ -2,7 +2,7 @@
 #![cfg(target_os = "linux")]
 use std::{fs, time::Duration};
 
-use ancho_common::compute::refresh::{NICE, THREAD_NAME};
+use ancho_core::compute::refresh::{NICE, THREAD_NAME};
 use ancho_integration::{client::single_integer, cluster::processes::ProcessBuilder, run, turns, wait_until};
 use anyhow::{Context, ensure};
 

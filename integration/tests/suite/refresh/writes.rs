@@ -4,7 +4,7 @@ mod strings;
 
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{first_column, single_integer},

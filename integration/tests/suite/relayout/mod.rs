@@ -6,7 +6,7 @@ mod writes;
 use std::time::Duration;
 
 use crate::scripts::{script, text};
-use ancho_common::error::ErrorKind::{self, AlreadyExists, Cancelled, Conflict, Exhausted, Invalid, NotFound};
+use ancho_core::error::ErrorKind::{self, AlreadyExists, Cancelled, Conflict, Exhausted, Invalid, NotFound};
 use ancho_integration::{
     Client, Failure, client::sorted_rows, cluster::processes::ProcessBuilder, run, turns, wait_until,
 };

@@ -1,5 +1,5 @@
 //! The stored cluster opens at version 1, refuses what e145004 could not read, and is finalized.
-use ancho_common::release::Release;
+use ancho_core::release::Release;
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 

@@ -5,7 +5,6 @@ pub(crate) mod fixture;
 mod fourth;
 mod restored_copy;
 mod second;
-mod service;
 mod third;
 mod upgrade;
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use ancho_benchmarks::tpch::{AnswerKey, QUERIES, check_answer, schema::datasets_yaml};
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, sources};
 use anyhow::{Context, anyhow, bail, ensure};
 use arrow::record_batch::RecordBatch;

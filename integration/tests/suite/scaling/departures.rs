@@ -1,6 +1,6 @@
 //! Executors that are drained or stopped, and come back.
 use ancho_cli::connection::{Connection, Outcome};
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{first_column, single_integer},

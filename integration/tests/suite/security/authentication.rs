@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{error::ErrorKind, identity::Secret, rpc};
+use ancho_core::{error::ErrorKind, identity::Secret, rpc};
 use ancho_executor::{Executor, ExecutorHandle, ExecutorOptions};
 use ancho_integration::{
     client::{Client, first_column},

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{error::ErrorKind, identity::Secret, rpc};
+use ancho_core::{error::ErrorKind, identity::Secret, rpc};
 use ancho_executor::{Executor, ExecutorHandle, ExecutorOptions};
 use ancho_integration::{client::Client, ports::free_port, wait_until};
 use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, authentication::AuthOptions, node::StartOptions};

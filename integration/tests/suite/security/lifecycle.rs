@@ -3,11 +3,11 @@
 mod full {
     use std::{fs, path::Path, process::Command, time::Duration};
 
-    use ancho_common::error::ErrorKind;
     use ancho_control::{
         raft::submit::propose,
         state::{Command as Change, TableName},
     };
+    use ancho_core::error::ErrorKind;
     use ancho_integration::{
         client::{Client, first_column, single_integer, sorted_rows},
         cluster::{

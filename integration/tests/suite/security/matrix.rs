@@ -9,7 +9,7 @@ mod statements;
 
 use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{client::first_column, run, turns, wait_until};
 use anyhow::{Context, Result, ensure};
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! Row policies: PostgreSQL's answers, and nothing that tells of the hidden rows and columns.
 use std::sync::Arc;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     client::{Client, sorted_rows},
     run, turns,

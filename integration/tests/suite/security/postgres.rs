@@ -1,7 +1,7 @@
 //! Logins on the PostgreSQL port.
 use std::time::Duration;
 
-use ancho_common::identity::Secret;
+use ancho_core::identity::Secret;
 use ancho_frontend::auth::scram;
 use ancho_integration::{client::first_column, run, turns, wait_until};
 use anyhow::Result;

@@ -1,7 +1,7 @@
 //! Roles as groups, owners and column grants.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     client::{Client, first_column},
     cluster::in_process::ClusterBuilder,

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::identity::Secret;
+use ancho_core::identity::Secret;
 use ancho_executor::{Executor, ExecutorHandle, ExecutorOptions};
 use ancho_integration::{client::Client, ports::free_port};
 use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, authentication::AuthOptions, node::StartOptions};

@@ -1,7 +1,7 @@
 //! TLS with real processes: queries, refusals, reloads, and the way there from plaintext.
 use std::{path::Path, process::Output, time::Duration};
 
-use ancho_common::tls::{self, CA_FILE};
+use ancho_core::tls::{self, CA_FILE};
 use ancho_integration::{
     Client,
     client::single_integer,
@@ -88,7 +88,7 @@ fn a_cluster_writes_and_joins_over_mutual_tls() {
 mod full {
     use std::{fs, process::Stdio};
 
-    use ancho_common::{
+    use ancho_core::{
         clock::now_ms,
         tls::{CERTIFICATE_FILE, KEY_FILE, NODE_NAME},
     };

@@ -3,7 +3,7 @@
 //! No container runs. Compose talks to no daemon, and Helm only to a mock.
 use std::{fs, path::Path, time::Duration};
 
-use ancho_common::tls::NODE_NAME;
+use ancho_core::tls::NODE_NAME;
 use ancho_integration::{conda, run, turns};
 use anyhow::{Context, bail, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{error::ErrorKind, machine::DefaultMemory};
+use ancho_core::{error::ErrorKind, machine::DefaultMemory};
 use ancho_integration::{
     Client,
     client::{Failure, single_integer},

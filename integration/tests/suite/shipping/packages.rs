@@ -1,7 +1,7 @@
 //! `make dist`, `make install` and `cargo install`, and the installed binary away from the checkout.
 use std::{fs, path::Path};
 
-use ancho_common::machine::DefaultMemory;
+use ancho_core::machine::DefaultMemory;
 use ancho_integration::{cluster::processes::binary, run, turns};
 use anyhow::{Context, ensure};
 use tokio::process::Command;

@@ -1,7 +1,7 @@
 //! Small inserts: templates against the ordinary path, and group commit.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     client::{Client, first_column, single_integer, sorted_rows},
     cluster::{

@@ -1,7 +1,7 @@
 //! Look-ups against the ordinary path and against written-out rows. The metric tells which path ran.
 use std::sync::Arc;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Answer, Client,
     client::{first_column, sorted_rows},

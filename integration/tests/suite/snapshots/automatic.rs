@@ -1,7 +1,7 @@
 //! Snapshots that are made unasked, what the command line shows of them, and when old ones go.
 use std::{fs, path::Path, process::Command, time::Duration};
 
-use ancho_common::{error::ErrorKind, snapshot::Head};
+use ancho_core::{error::ErrorKind, snapshot::Head};
 use ancho_integration::{
     Client,
     client::single_integer,

@@ -1,7 +1,7 @@
 //! Restores that meet damage, a store that fails, and queries that wait.
 use std::{fs, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     client::first_column,
     cluster::processes::ProcessBuilder,

@@ -1,7 +1,7 @@
 //! Tables that have a source beside their snapshots: which of the two they turn to, and what they show.
 use std::{fs, path::Path, time::Duration};
 
-use ancho_common::{error::ErrorKind, snapshot::Head};
+use ancho_core::{error::ErrorKind, snapshot::Head};
 use ancho_integration::{
     Client,
     cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},

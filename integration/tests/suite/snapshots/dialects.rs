@@ -1,5 +1,5 @@
 //! Stores that say the same in other words, and publications that do not get to their end.
-use ancho_common::{error::ErrorKind, snapshot::Head};
+use ancho_core::{error::ErrorKind, snapshot::Head};
 use ancho_integration::{
     Client,
     cluster::processes::ProcessBuilder,

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use ancho_benchmarks::s3::proxy::Traffic;
-use ancho_common::snapshot::{Head, HeadEntry};
+use ancho_core::snapshot::{Head, HeadEntry};
 use ancho_integration::{
     Client,
     client::{first_column, sorted_rows},

@@ -3,7 +3,7 @@ mod restarts;
 
 use std::{fs, path::Path};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     client::Client,
     cluster::processes::{ProcessBuilder, Processes},

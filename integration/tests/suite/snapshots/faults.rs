@@ -1,5 +1,5 @@
 //! Stores that are down, slow, lie, or lose their answers.
-use ancho_common::{error::ErrorKind, snapshot::Head};
+use ancho_core::{error::ErrorKind, snapshot::Head};
 use ancho_integration::{
     Client,
     client::{first_column, single_integer},

@@ -1,5 +1,5 @@
 //! Snapshots in Azure's emulator, compaction before a snapshot, and pins that are refused. Only in `make test-full`.
-use ancho_common::{error::ErrorKind, snapshot::Head};
+use ancho_core::{error::ErrorKind, snapshot::Head};
 use ancho_integration::{
     client::first_column,
     cluster::processes::ProcessBuilder,

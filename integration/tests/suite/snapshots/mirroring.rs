@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::ErrorKind,
     snapshot::{Head, HeadEntry, StoredObject},
 };

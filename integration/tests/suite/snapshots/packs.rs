@@ -1,7 +1,7 @@
 //! Packs: the objects that the partitions of a commit share.
 use std::{fs, path::Path, process::Command};
 
-use ancho_common::snapshot::pack::{self, PackIndex};
+use ancho_core::snapshot::pack::{self, PackIndex};
 use ancho_integration::{
     cluster::processes::ProcessBuilder, object_store::S3Server, run, store_proxy::StoreProxy, turns,
 };

@@ -1,7 +1,7 @@
 //! Which snapshot readers are given, and the way back to one.
 use std::{fs, path::Path, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::ErrorKind,
     snapshot::{Head, SnapshotSet},
 };

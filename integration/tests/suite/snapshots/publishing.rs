@@ -1,7 +1,7 @@
 //! What a snapshot brings into the store, and what it does not bring again.
 use std::fs;
 
-use ancho_common::{
+use ancho_core::{
     error::ErrorKind,
     snapshot::{Head, SnapshotSet},
 };

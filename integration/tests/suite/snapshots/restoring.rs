@@ -1,7 +1,7 @@
 //! Executors whose rows are gone get them from the store, or say that they are lost.
 use std::{fs, path::Path, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     client::single_integer, cluster::processes::ProcessBuilder, object_store::S3Server, run, turns,
 };

@@ -1,7 +1,7 @@
 //! A publisher that is stopped in the middle of a publication, and wakes up when another one has published.
 use std::time::Duration;
 
-use ancho_common::{error::ErrorKind, snapshot::Head};
+use ancho_core::{error::ErrorKind, snapshot::Head};
 use ancho_integration::{
     Client,
     client::{first_column, single_integer},

@@ -4,7 +4,7 @@ mod seeded;
 
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind::{self, AlreadyExists, Invalid, NotFound};
+use ancho_core::error::ErrorKind::{self, AlreadyExists, Invalid, NotFound};
 use ancho_integration::{
     Client,
     cluster::{

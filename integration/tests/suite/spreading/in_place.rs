@@ -1,7 +1,7 @@
 //! Keyless tables get more partitions, and reach more executors, without a copy of their rows.
 use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{run, turns};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use futures::stream;

@@ -1,5 +1,5 @@
 //! Accepted loss in a table that has spread: each source gives its rows back, and none of them twice.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{run, turns};
 use serde_json::json;
 use tempfile::TempDir;

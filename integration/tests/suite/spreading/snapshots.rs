@@ -1,7 +1,7 @@
 //! Snapshots and mirrors across a change of layout.
 use std::{fs, path::Path};
 
-use ancho_common::snapshot::{Head, SnapshotSet, StoredObject};
+use ancho_core::snapshot::{Head, SnapshotSet, StoredObject};
 use ancho_integration::{run, turns};
 
 use super::*;

@@ -1,7 +1,7 @@
 //! `system.queries`, `KILL QUERY`, statement timeouts, profiles and admission control.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{Failure, first_column, single_integer},

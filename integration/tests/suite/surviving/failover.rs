@@ -1,7 +1,7 @@
 //! Faults under a lease that outlasts the test, so that only a suspicion can let writes go on.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::single_integer,

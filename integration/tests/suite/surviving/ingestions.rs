@@ -1,7 +1,7 @@
 //! Each ingestion sends more than a spool keeps in memory before the kill, and more rows afterwards.
 use std::{ops::Range, sync::Arc};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client, Failure,
     client::{single_integer, sorted_rows},
@@ -188,7 +188,7 @@ fn past_the_budget_only_a_loss_fails_an_ingestion_and_one_replica_spools_nothing
 }
 
 mod full {
-    use ancho_common::disk::Disk;
+    use ancho_core::disk::Disk;
 
     use super::*;
     use crate::crash_matrix::disk::SmallDisk;

@@ -1,5 +1,6 @@
 //! Each executor's part of a result is too long for all buffers, so it is still sending when it is killed.
-use ancho_common::{error::ErrorKind, plan::pace::OPEN_STREAMS};
+use ancho_core::error::ErrorKind;
+use ancho_exec::plan::pace::OPEN_STREAMS;
 use ancho_integration::{Client, Failure, cluster::processes::Processes, run, turns, wait_until};
 use anyhow::{Context, Result, ensure};
 use arrow::{

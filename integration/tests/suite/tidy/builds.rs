@@ -36,7 +36,7 @@ mod full {
     fn the_unit_tests_of_one_crate_compile_no_dependency_again() {
         let all = packages(&["--workspace"]);
         // Without unit tests, or, as the kernels, with one small dependency.
-        let exempt = ["proto", "common", "common/features", "common/macros", "common/kernels", "integration"];
+        let exempt = ["proto", "common/features", "common/macros", "common/kernels", "integration"];
         for member in members().into_iter().filter(|member| !exempt.contains(&member.as_str())) {
             let manifest = format!("--manifest-path={member}/Cargo.toml");
             let mut selection = vec![manifest.as_str()];

@@ -98,8 +98,6 @@ pub fn graph(member: &str) -> Graph {
         let module: Vec<String> = module.filter(|part| !matches!(part.as_str(), "mod" | "lib" | "main")).collect();
         sources.extend(module.first().map(|top| (top.clone(), module.len(), fs::read_to_string(&path).unwrap())));
     }
-    // Old paths re-export it. `surface` checks that nothing uses it.
-    sources.retain(|(top, ..)| top != "compat");
     let mut graph: Graph = sources.iter().map(|(top, ..)| (top.clone(), BTreeSet::new())).collect();
 
     // A name that the root re-exports stands for the module that it comes from.
@@ -109,7 +107,6 @@ pub fn graph(member: &str) -> Graph {
         let mut owner = None;
         for pair in statement.windows(2).chain([&[*statement.last().unwrap(), ";"][..]]) {
             match pair {
-                ["compat", "::"] => owner = None,
                 [module, "::"] if graph.contains_key(*module) => owner = Some(*module),
                 [name, "," | "}" | ";"] => owners.extend(owner.map(|owner| (*name, owner))),
                 _ => {}

@@ -9,17 +9,26 @@ const CRATES: &[(&str, &[&str])] = &[
     ("common/types", &["ancho-kernels"]),
     ("cayenne", &["ancho-types", "ancho-kernels"]),
     ("common/core", &["ancho-types", "ancho-proto", "ancho-kernels"]),
-    ("common/semantics", &["ancho-core", "ancho-kernels"]),
+    ("common/semantics", &["ancho-core", "ancho-types", "ancho-kernels"]),
     ("common/files", &["ancho-core", "ancho-kernels"]),
-    ("common/exec", &["ancho-core", "ancho-proto", "ancho-semantics", "ancho-files", "ancho-kernels"]),
-    ("common/sources", &["ancho-common"]),
+    ("common/exec", &["ancho-core", "ancho-types", "ancho-proto", "ancho-semantics", "ancho-files", "ancho-kernels"]),
+    ("common/sources", &["ancho-core", "ancho-types", "ancho-files", "ancho-exec"]),
     ("scheduler/control", &["ancho-core", "ancho-proto"]),
     ("scheduler/frontend", &["ancho-core"]),
     ("scheduler/sql", &["ancho-core", "ancho-semantics"]),
-    ("scheduler/connectors", &["ancho-common", "ancho-files", "ancho-sources", "ancho-sql"]),
-    ("scheduler/planner", &["ancho-common", "ancho-proto", "ancho-semantics", "ancho-control", "ancho-sql"]),
-    ("executor", &["ancho-common", "ancho-proto", "ancho-sources", "cayenne"]),
-    ("simulation", &["ancho-common", "ancho-proto", "ancho-control", "ancho-executor", "ancho-sources"]),
+    (
+        "scheduler/connectors",
+        &["ancho-core", "ancho-semantics", "ancho-files", "ancho-exec", "ancho-sources", "ancho-sql"],
+    ),
+    (
+        "scheduler/planner",
+        &["ancho-core", "ancho-types", "ancho-proto", "ancho-semantics", "ancho-exec", "ancho-control", "ancho-sql"],
+    ),
+    (
+        "executor",
+        &["ancho-core", "ancho-types", "ancho-proto", "ancho-semantics", "ancho-exec", "ancho-sources", "cayenne"],
+    ),
+    ("simulation", &["ancho-core", "ancho-proto", "ancho-control", "ancho-executor", "ancho-sources"]),
 ];
 
 /// The folders of `ancho-core`. Each may import only those after it.
@@ -138,7 +147,7 @@ fn every_service_call_carries_the_context_of_its_request() {
     }
 
     let mut found = lines_with(&["RequestContext::default()"], "scheduler/src/context.rs");
-    found.retain(|line| !line.contains("/compat/") && !line.starts_with("scheduler/frontend/src/caller.rs"));
+    found.retain(|line| !line.starts_with("scheduler/frontend/src/caller.rs"));
     assert!(found.is_empty(), "the default context is an admin's; pass that of the request: {found:#?}");
 }
 
@@ -215,8 +224,7 @@ fn one_module_instantiates_the_walks_over_plans() {
 
 #[test]
 fn async_methods_of_traits_use_the_macro_that_compiles_sooner() {
-    let mut found = lines_with(&["async_trait::async_trait", "tonic::async_trait"], "common/macros/");
-    found.retain(|line| !line.contains("/compat/"));
+    let found = lines_with(&["async_trait::async_trait", "tonic::async_trait"], "common/macros/");
     assert!(found.is_empty(), "use ancho_macros::async_trait: {found:#?}");
 }
 
@@ -262,8 +270,8 @@ fn one_module_matches_the_text_of_errors() {
         assert_eq!(lines_that_read_messages(line).len(), 1, "{line}");
     }
 
-    // Each has one such line. A message of `COPY` is no error. The released `SqlService` gives reasons as text.
-    let exceptions = ["scheduler/frontend/src/compat/adapter.rs", "common/sources/src/postgres/copy.rs"];
+    // It has one such line: a message of `COPY` is no error.
+    let exceptions = ["common/sources/src/postgres/copy.rs"];
     for (path, source) in product_sources() {
         if !path.starts_with("common/core/src/runtime/error/") {
             let (found, allowed) = (lines_that_read_messages(&source), exceptions.contains(&path.as_str()));

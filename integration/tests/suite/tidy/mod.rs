@@ -2,7 +2,6 @@
 mod builds;
 mod imports;
 mod layers;
-mod surface;
 
 use std::{
     fs,

@@ -1,7 +1,7 @@
 //! Transactions whose scheduler or client has gone silent.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     cluster::{

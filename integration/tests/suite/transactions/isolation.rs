@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Answer, Client,
     client::{Failure, single_integer},
@@ -75,7 +75,7 @@ fn accounts(answer: &Answer) -> anyhow::Result<(BTreeMap<Key, Seen>, i64)> {
 }
 
 async fn called<T>(call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let late = || Failure::local(ancho_common::error::Error::unavailable("no answer in time"));
+    let late = || Failure::local(ancho_core::error::Error::unavailable("no answer in time"));
     timeout(CALL_LIMIT, call).await.unwrap_or_else(|_| Err(late()))
 }
 

@@ -1,7 +1,7 @@
 //! What statements inside a transaction see and do, in a cluster in this process.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{Failure, first_column, single_integer},

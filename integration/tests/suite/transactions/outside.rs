@@ -1,7 +1,7 @@
 //! Transactions whose nodes die, and transactions in one HTTP request.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::single_integer,

@@ -4,7 +4,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Answer, Client,
     client::Failure,

@@ -1,7 +1,7 @@
 //! What a serializable transaction conflicts with and what not, and how the level is chosen.
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{first_column, single_integer, sorted_rows},

@@ -4,7 +4,8 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{error::ErrorKind, plan::host::ScanPartition};
+use ancho_core::error::ErrorKind;
+use ancho_exec::plan::host::ScanPartition;
 use ancho_integration::{
     Client,
     client::{Failure, first_column},

@@ -1,11 +1,8 @@
 //! The scan of a file at a URL. Its splits are read by the HTTP connector, which has the credentials and the client.
 use std::sync::Arc;
 
-use ancho_common::{
-    error::Result,
-    plan::source_scan::{SourceScan, SourceScanExec, parallelism},
-    source::remote::Remote,
-};
+use ancho_core::{error::Result, source::remote::Remote};
+use ancho_exec::plan::source_scan::{SourceScan, SourceScanExec, parallelism};
 use ancho_sources::http::file::{self, Part};
 use datafusion::{physical_plan::ExecutionPlan, prelude::SessionConfig};
 

@@ -1,14 +1,14 @@
 //! Files that are listed but not read yet, so that a refresh can tell first whether any has changed.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     object_stores::open_store,
-    plan::{file_scan::ScanFile, source_scan::source_error},
     source::SourceSpec,
     spec::LAST_MODIFIED,
 };
-use ancho_files::Columns;
+use ancho_exec::plan::source_scan::source_error;
+use ancho_files::{Columns, scan::ScanFile};
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use chrono::{DateTime, SecondsFormat, Utc};
 use datafusion::catalog::TableProvider;
@@ -41,7 +41,6 @@ impl Listing {
     }
 
     /// Why the files may lack rows of the source.
-    #[doc(hidden)]
     #[must_use]
     pub fn warning(&self) -> Option<&'static str> {
         self.warning
@@ -69,7 +68,6 @@ impl Listing {
     }
 
     /// The same for a table with this primary key.
-    #[doc(hidden)]
     pub async fn open_with_key(&self, columns: Columns, key: &[String]) -> Result<Arc<dyn TableProvider>> {
         let table =
             inspect_files(&self.source, Arc::clone(&self.store), self.files.clone(), true, (columns, key)).await;

@@ -1,7 +1,7 @@
 //! Finds the value that keeps a column of files from having a type. It reads the column again, so it is for errors.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     convert::type_name,
     error::{ErrorKind, Result},
 };

@@ -1,5 +1,4 @@
 //! Files as a source: they are listed, inspected, merged into one schema and scanned as a table.
-mod compat;
 mod http;
 mod listed;
 mod misfit;
@@ -13,14 +12,13 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result, is_corrupt_parquet, is_file_changed},
     object_stores::{SourceFile, open_store},
     source::{Location, ReadOptions, SourceSpec},
     tree::PlanTree,
 };
-#[doc(hidden)]
-pub use ancho_files::{BadRow, Sieve, made_up_for};
+use ancho_files::{BadRow, Sieve, made_up_for};
 use ancho_files::{Columns, Survey, is_text, listing, scan::FileOrigin, survey};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
@@ -34,15 +32,12 @@ use futures::future::BoxFuture;
 use object_store::{ObjectMeta, ObjectStore};
 
 use self::provider::FileTable;
+pub use self::{listed::with_file_names, splits::first_null};
 pub use self::{
-    compat::{table, table_as},
     listed::{Listing, with_last_modified},
     misfit::{first_misfit, why_no_time},
     splits::{SplitReader, Splits},
 };
-#[doc(hidden)]
-pub use self::{listed::with_file_names, splits::first_null};
-pub use crate::compat::csv_format;
 use crate::connector::Connector;
 
 /// Files in any format and store.
@@ -86,7 +81,6 @@ pub fn with_unsupported_types(
 }
 
 /// The table with plain strings in place of its `JSON` and `UUID` columns, and a note that says `why`.
-#[doc(hidden)]
 #[must_use]
 pub fn with_plain_strings(files: Arc<dyn TableProvider>, why: &str) -> Arc<dyn TableProvider> {
     let is_marked = |table: &&FileTable| table.schema.fields().iter().any(|field| !field.metadata().is_empty());
@@ -120,14 +114,12 @@ pub fn in_file_order(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 /// What was decided about a table of files without being stated.
-#[doc(hidden)]
 #[must_use]
 pub fn notes(table: &dyn TableProvider) -> &[String] {
     FileTable::of(table).map(|table| table.notes.as_slice()).unwrap_or_default()
 }
 
 /// The rows and stored bytes of a table of files. Rows that were not counted are guessed.
-#[doc(hidden)]
 #[must_use]
 pub fn rows_and_bytes(table: &dyn TableProvider) -> Option<(u64, u64)> {
     const BYTES_PER_ROW: u64 = 100;
@@ -152,7 +144,6 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns,
 }
 
 /// The text files at `locations`, and how they are read.
-#[doc(hidden)]
 pub async fn text_files(source: &SourceSpec, locations: &[Location]) -> Result<(ReadOptions, Vec<SourceFile>)> {
     let origin = FileOrigin { from: source.from.clone(), s3: Default::default(), options: read_options(source)? };
     if !is_text(&origin.options) {

@@ -4,16 +4,19 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     convert::{self, TextRules},
     error::Result,
-    files::parquet,
     object_stores::SourceFile,
-    plan::{
-        file_scan::{ColumnMapping, FileOrigin, FileScanExec, ScanFile, directory_value},
-        source_scan::provider::{Source, SourceProvider},
-    },
     source::{Location, data_format::Format},
+};
+use ancho_exec::plan::{
+    file_scan::FileScanExec,
+    source_scan::provider::{Source, SourceProvider},
+};
+use ancho_files::{
+    parquet,
+    scan::{ColumnMapping, FileOrigin, ScanFile, directory_value},
 };
 use ancho_macros::async_trait;
 use arrow::{

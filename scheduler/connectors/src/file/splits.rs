@@ -1,12 +1,12 @@
 //! Files read by the calling process, split by split: for clients that send the rows themselves.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Condition, Error, Result},
-    plan::file_scan::{FileScanExec, ScanFile},
     source::{Location, SourceSpec},
 };
-use ancho_files::{Columns, NULL_REFUSED, is_text, refused_null};
+use ancho_exec::plan::file_scan::FileScanExec;
+use ancho_files::{Columns, NULL_REFUSED, is_text, refused_null, scan::ScanFile};
 use arrow::{
     array::RecordBatch,
     datatypes::{Field, Schema, SchemaRef},
@@ -46,7 +46,6 @@ impl Splits {
     }
 
     /// The same for a table with this primary key, with sentences on what was decided about the files without being stated.
-    #[doc(hidden)]
     pub async fn open_with_notes(
         source: &SourceSpec,
         locations: &[Location],
@@ -88,7 +87,6 @@ impl SplitReader {
     }
 
     /// Another reader of the same rows.
-    #[doc(hidden)]
     #[must_use]
     pub fn duplicate(&self) -> Self {
         Self { table: Arc::clone(&self.table), context: Arc::clone(&self.context), file: self.file.clone() }
@@ -107,7 +105,6 @@ impl SplitReader {
     }
 
     /// As [`read`](Self::read), but a NULL in one of these columns is an error that names its place.
-    #[doc(hidden)]
     pub fn read_without_nulls(mut self, required: &[String]) -> Result<BoxStream<'static, Result<RecordBatch>>> {
         if required.is_empty() {
             return self.read();
@@ -152,7 +149,6 @@ impl SplitReader {
 }
 
 /// After a write has refused a NULL: an error with the place of the first one in these columns of the files.
-#[doc(hidden)]
 pub async fn first_null(files: &dyn TableProvider, required: &[String]) -> Option<Error> {
     for split in Splits::of(FileTable::of(files)?.clone()).splits {
         let mut batches = split.read_without_nulls(required).ok()?;

@@ -1,5 +1,5 @@
 //! Files opened as tables and scanned.
-use ancho_common::plan::file_scan::FileScanExec;
+use ancho_exec::plan::file_scan::FileScanExec;
 use arrow::{
     datatypes::{DataType, Field},
     util::display::array_value_to_string,

@@ -5,7 +5,7 @@ mod predicate;
 mod tests;
 mod time;
 
-use ancho_common::{error::Result, spec::DatasetSpec};
+use ancho_core::{error::Result, spec::DatasetSpec};
 use arrow::datatypes::Schema;
 use chrono::{DateTime, Utc};
 use datafusion::{execution::SessionState, logical_expr::Expr};
@@ -14,7 +14,6 @@ pub use self::{
     predicate::Predicate,
     time::{Position, TimeColumn},
 };
-pub use crate::compat::filters::time_at_or_after;
 
 /// The rows that `retention_period` keeps, which include those without a time. `None` without a period.
 ///

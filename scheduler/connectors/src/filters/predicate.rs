@@ -1,7 +1,7 @@
 //! A predicate from a spec, bound like a `WHERE` clause.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     convert::type_name,
     dialect::SqlDialect,
     error::{Error, Result},

@@ -1,13 +1,13 @@
 //! A column that holds times in some format, and bounds on it.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     convert::type_name,
     error::{Error, Result},
-    functions::parse_time,
     spec::refresh::TimeFormat,
     storable::is_text,
 };
+use ancho_semantics::functions::parse_time;
 use arrow::datatypes::{DataType, Schema, TimeUnit};
 use chrono::{DateTime, Datelike, NaiveDate, NaiveTime, Utc};
 use datafusion::{

@@ -9,29 +9,21 @@
 //! The order of wishes: partitions of one table are spread evenly over the live executors; tables with nesting
 //! buckets line up, so that joins on the bucketed column find both sides on one executor; executors hold the same
 //! weight of data, then the same number of partitions. The same state always gives the same answer.
-#[doc(hidden)]
 pub mod compute_groups;
 mod default_replicas;
-#[doc(hidden)]
 pub mod departures;
-#[doc(hidden)]
 pub mod failover;
-#[doc(hidden)]
 pub mod groups;
-#[doc(hidden)]
 pub mod growth;
-#[doc(hidden)]
 pub mod keyless;
 mod load;
 pub mod moves;
-#[doc(hidden)]
 pub mod primaries;
 pub mod readers;
 pub mod replicas;
 mod shape;
 mod spread;
 mod units;
-#[doc(hidden)]
 pub mod zones;
 
 #[cfg(test)]
@@ -165,7 +157,6 @@ pub fn next(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
 }
 
 /// As [`next`], but the `barred` executors get a replica only where writes would otherwise wait.
-#[doc(hidden)]
 #[must_use]
 pub fn next_without(state: &ClusterState, policy: &PlacementPolicy, barred: &BTreeSet<ExecutorId>) -> Option<Command> {
     let plan = plan(state, policy);
@@ -185,7 +176,6 @@ pub fn stamp(state: &ClusterState, request: &mut Request) {
 }
 
 /// As [`stamp`], in a cluster with a default for `replicas`.
-#[doc(hidden)]
 pub fn stamp_with(state: &ClusterState, request: &mut Request, default_replicas: usize) {
     stamp_command(state, &mut request.command, default_replicas);
 }

@@ -43,7 +43,6 @@ pub fn readers_for<'a>(
 }
 
 /// As [`readers_for`], agreeing only with the `others` of one query.
-#[doc(hidden)]
 #[must_use]
 pub fn readers_among<'a>(
     state: &'a ClusterState,

@@ -203,7 +203,6 @@ impl RaftNode {
     }
 
     /// The supervisor that follows this node's leadership.
-    #[doc(hidden)]
     pub fn duties(&self) -> &Supervisor {
         &self.inner.duties
     }
@@ -243,7 +242,6 @@ impl RaftNode {
     }
 
     /// Measures the disk of the log.
-    #[doc(hidden)]
     pub async fn measure_disk(&self) -> Option<ancho_core::disk::Disk> {
         // The store does so before each job.
         self.inner.db.run(|_| Ok(())).await.ok()?;

@@ -26,7 +26,6 @@ pub struct RaftOptions {
 
 impl RaftOptions {
     /// The default. The leader's lease is as long as the maximum, so an election begins after 1.3 to 1.6 s of silence.
-    #[doc(hidden)]
     pub const ELECTION_TIMEOUT: (Duration, Duration) = (Duration::from_millis(500), Duration::from_millis(800));
 
     /// A group of one, with default timing.

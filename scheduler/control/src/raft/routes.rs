@@ -33,7 +33,6 @@ impl RaftNode {
     ///
     /// # Errors
     /// Also `StaleRoute` if it has another one: in another layout, the keys mean something else.
-    #[doc(hidden)]
     pub async fn ensure_partitions_at(
         &self,
         table: TableId,
@@ -73,7 +72,6 @@ impl RaftNode {
     ///
     /// # Errors
     /// As these.
-    #[doc(hidden)]
     pub async fn ensure_few_partitions_at(
         &self,
         table: TableId,

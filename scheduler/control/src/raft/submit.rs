@@ -21,7 +21,6 @@ tokio::task_local! {
 
 /// Runs the work of a statement. Once `stop` is cancelled, what it commits no longer waits for a catalog that it can do
 /// without.
-#[doc(hidden)]
 pub fn in_statement<T: 'static>(stop: CancellationToken, work: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
     Box::pin(STOP.scope(stop, work))
 }
@@ -38,7 +37,6 @@ pub async fn in_refresh<T>(dataset: String, id: Uuid, work: impl Future<Output =
 }
 
 /// As [`in_refresh`] for an attempt that is about to begin. It proposes nothing until `begun` is cancelled.
-#[doc(hidden)]
 pub fn in_early_refresh<'a, T: 'a>(
     dataset: String,
     id: Uuid,
@@ -105,7 +103,6 @@ pub async fn propose(node: &RaftNode, command: Command) -> Result<Outcome> {
 ///
 /// # Errors
 /// As for [`propose`].
-#[doc(hidden)]
 pub fn propose_any(node: &RaftNode, command: AnyCommand) -> BoxFuture<'_, Result<AnyOutcome>> {
     Box::pin(submit(node, command))
 }

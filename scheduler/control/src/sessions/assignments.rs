@@ -13,7 +13,6 @@ use ancho_proto::v1;
 use bytes::Bytes;
 
 use super::stored::stored;
-pub use crate::compat::Digest;
 use crate::state::{ClusterState, CommitRecord, Move, MovePhase, Partition, Table};
 
 /// How often the files of a table are looked at although nothing was written.
@@ -45,7 +44,6 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
 ///
 /// # Errors
 /// `StaleRoute` if it does not exist, `Unavailable` if no owner serves it.
-#[doc(hidden)]
 pub fn partition_source(state: &ClusterState, id: PartitionId) -> Result<PartitionSource> {
     let gone = || Error::stale_route(format!("partition id {id} does not exist; read the routes again"));
     let (table, partition) = state.find_partition(id).ok_or_else(gone)?;

@@ -35,7 +35,6 @@ mod recovery;
 mod relevance;
 pub mod scale;
 mod session;
-#[doc(hidden)]
 pub mod stored;
 mod suspicions;
 pub mod wait;
@@ -154,7 +153,6 @@ impl SessionManager {
     }
 
     /// Starts the duties of the control plane.
-    #[doc(hidden)]
     pub fn start(&self, duties: &Supervisor) {
         let inner = &self.inner;
         duties.always("session_updates", inner, background::wake_sessions);

@@ -15,14 +15,12 @@ const FAILOVERS: &str = "ancho_failovers_total";
 
 impl SessionManager {
     /// Takes in what a scheduler suspects now. A follower keeps it in case it is elected.
-    #[doc(hidden)]
     pub fn suspect(&self, suspicions: &[Suspicion]) {
         self.inner.quarantine.lock().report(suspicions, Instant::now());
         self.inner.suspected.notify_one();
     }
 
     /// The step of stamping that keeps new replicas off suspects. It holds no reference to the node.
-    #[doc(hidden)]
     pub fn suspect_filter(&self) -> impl Fn(&ClusterState, &mut Command) + Send + Sync + use<> {
         let quarantine = Arc::clone(&self.inner.quarantine);
         move |state: &ClusterState, command: &mut Command| {

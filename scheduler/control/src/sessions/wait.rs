@@ -75,7 +75,6 @@ pub async fn wait_served(
 
 /// The primary of a partition, if it is up and has yet to report whether it can serve it. It takes the rows of a new
 /// partition before that report, and they may even be committed.
-#[doc(hidden)]
 #[must_use]
 pub fn loading_primary<'a>(state: &'a ClusterState, partition: &Partition) -> Option<&'a Executor> {
     let primary = state.executors.get(partition.owners.first()?)?;
@@ -84,7 +83,6 @@ pub fn loading_primary<'a>(state: &'a ClusterState, partition: &Partition) -> Op
 }
 
 /// Whether any of these partitions has a [`loading_primary`] in `seen`, and none has by the deadline.
-#[doc(hidden)]
 pub async fn wait_loaded(
     watch: watch::Receiver<Arc<ClusterState>>,
     seen: &ClusterState,

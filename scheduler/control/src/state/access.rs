@@ -65,7 +65,6 @@ impl std::fmt::Debug for AccessVersion {
     }
 }
 
-#[doc(hidden)]
 impl Access {
     /// Whether the user is this role or has its privileges. Everyone has those of `PUBLIC`.
     #[must_use]
@@ -241,7 +240,6 @@ impl Access {
     }
 
     /// The same, other than by a built-in role.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_granted_on_schema(&self, privilege: Privilege, schema: &str) -> bool {
         self.is_granted(&(Securable::Schema(schema.to_owned()), privilege))
@@ -249,7 +247,6 @@ impl Access {
     }
 
     /// Whether the user may replace or drop a function.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_drop_function(&self, function: &super::functions::Function) -> bool {
         self.holds_on_schema(Privilege::Drop, &function.name.schema)
@@ -377,7 +374,6 @@ impl ClusterState {
         }
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn access_version(&self) -> AccessVersion {
         AccessVersion {
@@ -388,21 +384,18 @@ impl ClusterState {
     }
 
     /// The user and all roles that it is a member of, also without inheriting from them.
-    #[doc(hidden)]
     #[must_use]
     pub fn memberships_of(&self, access: &Access) -> BTreeSet<String> {
         self.roles_above(access.inherited.iter().map(String::as_str).collect(), false)
     }
 
     /// Whether a user may become a role with `SET ROLE`.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_member(&self, access: &Access, role: &str) -> bool {
         access.has_role(Role::Admin) || self.memberships_of(access).contains(role)
     }
 
     /// Whether a user may grant and revoke a role. Only admins pass on one that leads to the role admin.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_grant_role(&self, access: &Access, role: &str) -> bool {
         let is_admin = |name: &String| self.user(name).is_some_and(|user| user.role == Some(Role::Admin));
@@ -415,7 +408,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// `NotFound`; `PermissionDenied` unless the user is a member.
-    #[doc(hidden)]
     pub fn assume_role(&self, access: Access, role: &str) -> Result<Access> {
         if access.user() == role {
             return Ok(access);
@@ -441,7 +433,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// `PermissionDenied`.
-    #[doc(hidden)]
     pub fn check_read_some(&self, access: &Access, name: &TableName) -> Result<()> {
         let checked = access.require_any_column(Privilege::Select, name);
         checked.or_else(|denial| self.check_read_sequence(access, name, denial))?;
@@ -491,7 +482,6 @@ impl ClusterState {
     }
 
     /// With whose rights a view reads. A temporary one reads with the caller's.
-    #[doc(hidden)]
     #[must_use]
     pub fn view_access(&self, name: &TableName, caller: &Access) -> Access {
         if name.is_temporary() {
@@ -523,14 +513,12 @@ impl ClusterState {
     ///
     /// # Errors
     /// `PermissionDenied`.
-    #[doc(hidden)]
     pub fn check_read_files(&self, access: &Access, what: &str) -> Result<()> {
         let is_granted = self.file_readers().any(|reader| access.inherits(reader));
         access.unless(is_granted || access.has_role(Role::Admin), || format!("the privilege READ FILES for {what}"))
     }
 
     /// What a user or role may do; only what `PUBLIC` may if there is none of this name.
-    #[doc(hidden)]
     #[must_use]
     pub fn access_of(&self, name: &str) -> Access {
         let role = if name == ADMIN { Some(Role::Admin) } else { self.user(name).and_then(|user| user.role) };

@@ -152,7 +152,6 @@ impl Table {
     }
 
     /// Gives a renamed column its new name in the key, the options and an automatic layout.
-    #[doc(hidden)]
     pub fn follow_rename(&mut self, part: &ColumnChange) {
         if let ColumnChange::Rename { name, to } = part {
             self.rename_column(name, to);
@@ -181,7 +180,6 @@ impl Table {
 }
 
 /// Whether a change only declares a column anew, in the type that it has.
-#[doc(hidden)]
 #[must_use]
 pub fn keeps_values(schema: &ArrowSchema, part: &ColumnChange) -> bool {
     let has_type = |column: &Field| {

@@ -18,7 +18,6 @@ pub(super) type AnyApplied = Result<AnyOutcome, Error>;
 impl ClusterState {
     /// Applies a request and answers it. A request that was answered before is answered again with the same response
     /// and changes nothing. A refused command changes nothing but `revision`.
-    #[doc(hidden)]
     pub fn apply_any(&mut self, request: AnyRequest) -> AnyResponse {
         if let Some(answer) = self.answered.find(&request.id) {
             return answer.clone();

@@ -19,7 +19,6 @@ pub struct NewCheckpoint {
     pub follows: String,
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// Where the journals of a table get checkpoints without a write, if they do.
     #[must_use]

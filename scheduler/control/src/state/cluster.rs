@@ -134,7 +134,6 @@ impl TableName {
     }
 
     /// As SQL, with its schema.
-    #[doc(hidden)]
     #[must_use]
     pub fn quoted(&self) -> String {
         format!("{}.{}", quoted_identifier(&self.schema), quoted_identifier(&self.table))
@@ -442,7 +441,6 @@ impl ClusterState {
     }
 
     /// Those of them that are in no compute group.
-    #[doc(hidden)]
     pub fn live_owners(&self) -> impl Iterator<Item = &Executor> {
         self.live_executors().filter(|e| e.group().is_none())
     }

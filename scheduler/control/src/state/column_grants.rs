@@ -81,7 +81,6 @@ impl ColumnGrants {
     }
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// Every privilege on a column, with its table.
     pub fn column_grants(&self) -> impl Iterator<Item = (&TableName, &ColumnGrant)> {

@@ -175,10 +175,8 @@ pub enum Command {
     /// Changes the defaults, constraints or index names of a table.
     AlterConstraints(Box<super::constraints::ConstraintChange>),
     /// The same with a change of identity or generated columns, or a new column that has an initial value.
-    #[doc(hidden)]
     AlterGeneration(Box<super::generation::GenerationChange>),
     /// Takes values for an identity column.
-    #[doc(hidden)]
     Draw(super::generation::Draw),
     /// Makes everything visible at once that a transaction has staged, in any number of tables.
     CommitTransaction {
@@ -188,7 +186,6 @@ pub enum Command {
         request: Option<WriteRequest>,
     },
     /// The same for a transaction with DDL, which may have no parts.
-    #[doc(hidden)]
     CommitDefinitions {
         definitions: Box<super::definitions::Definitions>,
         parts: Vec<TransactionPart>,
@@ -216,13 +213,11 @@ pub enum Command {
         if_exists: bool,
     },
     /// Replaces the list of executors that are short of disk space.
-    #[doc(hidden)]
     SetRooms {
         /// The bytes that placement may still give to each.
         rooms: BTreeMap<ExecutorId, u64>,
     },
     /// Records the name that an executor reports.
-    #[doc(hidden)]
     NameExecutor {
         /// Which one.
         executor: ExecutorId,
@@ -230,13 +225,10 @@ pub enum Command {
         name: String,
     },
     /// Changes an entry of the spec's `catalogs`.
-    #[doc(hidden)]
     SourceCatalog(Box<super::source_catalogs::SourceCatalogChange>),
     /// A step of a change stream.
-    #[doc(hidden)]
     Streams(Box<super::streams::StreamChange>),
     /// Replaces the assignment of change streams.
-    #[doc(hidden)]
     AssignStreams {
         /// The scheduler of each dataset.
         schedulers: BTreeMap<String, u64>,
@@ -313,13 +305,10 @@ pub enum Command {
         table: TableId,
     },
     /// Brings a dropped table back, or changes what is kept for that.
-    #[doc(hidden)]
     Undo(super::undo::UndoChange),
     /// Changes the partitioning of a table.
-    #[doc(hidden)]
     Relayout(Box<super::relayout::RelayoutChange>),
     /// Advances the asynchronous journals.
-    #[doc(hidden)]
     Backups(Box<super::BackupChange>),
     /// The cold files of a table that was dropped have been deleted.
     ForgetColdTier {
@@ -396,7 +385,6 @@ pub enum Command {
         length_ms: u64,
     },
     /// Refuses all later commits of writes that their scheduler has abandoned.
-    #[doc(hidden)]
     AbortWrites {
         /// Those that are committed already stay so.
         writes: Vec<WriteId>,
@@ -462,7 +450,6 @@ pub enum Command {
     /// Grants or revokes privileges.
     Grants(super::grants::GrantChange),
     /// Grants or revokes `READ FILES`.
-    #[doc(hidden)]
     GrantReadFiles {
         /// `REVOKE`.
         revoke: bool,
@@ -470,10 +457,8 @@ pub enum Command {
         users: Vec<String>,
     },
     /// Lets a cluster that was restored from a copy use the sources and locations of its original.
-    #[doc(hidden)]
     TakeOverFromOriginal {},
     /// Configures the results cache of all schedulers.
-    #[doc(hidden)]
     SetResultsCache {
         /// `None` turns it off.
         options: Option<ancho_core::spec::results_cache::ResultsCacheOptions>,
@@ -511,7 +496,6 @@ pub enum Command {
         partitions: Vec<PartitionId>,
     },
     /// Replaces the one partition of a table before its first rows come. Skipped if the table was written or altered since.
-    #[doc(hidden)]
     LayOutEmpty { table: TableId, schema_version: u64, spec: PartitionSpec, partitions: Vec<NewPartition> },
     /// Commits one write for several requests, and remembers each with its own rows.
     CommitGroup {
@@ -714,7 +698,6 @@ pub enum Outcome {
         parts: Vec<CommittedPart>,
     },
     /// Values of a sequence are the proposer's.
-    #[doc(hidden)]
     Drawn {
         /// The first of them.
         first: i64,

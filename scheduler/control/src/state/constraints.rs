@@ -58,7 +58,6 @@ pub struct Constraint {
 }
 
 /// What a [`Constraint`] demands.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConstraintKind<'a> {
     /// This condition.
@@ -115,13 +114,11 @@ impl Constraints {
 
 impl Constraint {
     /// That of a unique index whose `keys` are expressions over these columns. It is not validated.
-    #[doc(hidden)]
     #[must_use]
     pub fn computed(columns: Vec<String>, keys: &[String]) -> Self {
         Self { columns, check: Some(format!("{COMPUTED}{})", keys.join(", "))), validated: false }
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn kind(&self) -> ConstraintKind<'_> {
         let Some(check) = &self.check else { return ConstraintKind::Unique };
@@ -130,14 +127,12 @@ impl Constraint {
     }
 
     /// Whether it compares rows with each other.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_unique(&self) -> bool {
         !matches!(self.kind(), ConstraintKind::Check(_))
     }
 
     /// Whether it is a `CHECK (column IS NOT NULL)`.
-    #[doc(hidden)]
     #[must_use]
     pub fn rejects_null(&self) -> bool {
         let (Some(check), [column]) = (&self.check, self.columns.as_slice()) else { return false };
@@ -159,14 +154,12 @@ impl ConstraintChange {
 
 impl Table {
     /// The name of its primary key.
-    #[doc(hidden)]
     #[must_use]
     pub fn key_name(&self) -> String {
         self.params.get(KEY_NAME).cloned().unwrap_or_else(|| format!("{}_pkey", self.name.table))
     }
 
     /// The name of the `CHECK` that `SET NOT NULL` has added for a column.
-    #[doc(hidden)]
     #[must_use]
     pub fn not_null_check(&self, column: &str) -> Option<String> {
         let mut named = self.constraints().ok()?.named.into_iter();

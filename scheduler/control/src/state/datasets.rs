@@ -34,7 +34,6 @@ impl TableName {
     }
 
     /// The name of the dataset whose rows it holds, also if it is the copy of a pinned snapshot.
-    #[doc(hidden)]
     #[must_use]
     pub fn dataset_name(&self) -> String {
         if is_internal_schema(&self.schema) { self.table.clone() } else { self.to_string() }
@@ -78,14 +77,12 @@ impl Dataset {
 
 impl Table {
     /// Whether it is a `cdc:` dataset.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_pushed(&self) -> bool {
         self.dataset.as_ref().is_some_and(Dataset::is_pushed)
     }
 
     /// Whether it is a `kafka:` dataset.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_topic(&self) -> bool {
         self.dataset.as_ref().is_some_and(|dataset| dataset.from.starts_with(TOPIC_PREFIX))

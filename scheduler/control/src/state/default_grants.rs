@@ -43,7 +43,6 @@ impl DefaultGrant {
     }
 }
 
-#[doc(hidden)]
 impl ClusterState {
     #[must_use]
     pub fn default_grants(&self) -> &BTreeSet<DefaultGrant> {

@@ -159,7 +159,6 @@ impl Displaced {
 
 impl ClusterState {
     /// A snapshot with the pending tables of a transaction and the temporary schemas, as `newest` has them.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_pending(mut self, newest: &Self, transaction: &str) -> Self {
         let is_own = |name: &TableName| is_pending_schema(&name.schema) && name.schema.ends_with(transaction);
@@ -177,7 +176,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// That of the first step that is refused.
-    #[doc(hidden)]
     pub fn after_steps(mut self, steps: &[Step], now_ms: u64) -> Result<Self> {
         for step in steps {
             let securables = self.count_securables();
@@ -196,7 +194,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// As [`Command::CreateTable`].
-    #[doc(hidden)]
     pub fn try_create(&self, table: &NewTable) -> Result<Outcome> {
         self.clone().create_table(table.clone())
     }

@@ -85,7 +85,6 @@ impl ClusterState {
     }
 
     /// Whether an executor still serves, and has said that it is about to stop.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_stopping(&self, executor: &ExecutorId) -> bool {
         self.departures.hand_overs.get(executor).is_some_and(|known| self.runs(executor, &known.incarnation))
@@ -106,7 +105,6 @@ impl ClusterState {
     }
 
     /// The executors that were forgotten automatically of late, and have not come back.
-    #[doc(hidden)]
     #[must_use]
     pub fn expired_executors(&self) -> &[ExecutorId] {
         &self.departures.expired

@@ -21,7 +21,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// `PermissionDenied`.
-    #[doc(hidden)]
     pub fn check_redefinition(&self, access: &Access, is_meant: &dyn Fn(&Owned) -> bool) -> Result<()> {
         if access.has_role(Role::Admin) || !self.has_protection() {
             return Ok(());

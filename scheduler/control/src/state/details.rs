@@ -221,7 +221,6 @@ impl Details {
 impl Constraints {
     /// # Errors
     /// `Corrupt` if they cannot be read.
-    #[doc(hidden)]
     pub fn details(&self) -> Result<Details> {
         let Some(json) = self.defaults.get(ENTRY) else { return Ok(Details::default()) };
         serde_json::from_str(json).map_err(|e| Error::corrupt(format!("the details of a table cannot be read: {e}")))
@@ -229,7 +228,6 @@ impl Constraints {
 
     /// # Errors
     /// As [`Self::details`].
-    #[doc(hidden)]
     pub fn edit_details(&mut self, edit: impl FnOnce(&mut Details)) -> Result<()> {
         let mut details = self.details()?;
         edit(&mut details);
@@ -246,7 +244,6 @@ impl Constraints {
     ///
     /// # Errors
     /// As [`Self::details`].
-    #[doc(hidden)]
     pub fn rename_part(&mut self, from: &str, to: Option<&str>) -> Result<()> {
         self.edit_details(|details| details.rename_part(from, to))
     }
@@ -255,7 +252,6 @@ impl Constraints {
     ///
     /// # Errors
     /// As [`Self::details`].
-    #[doc(hidden)]
     pub fn follow_column(&mut self, change: &ColumnChange) -> Result<()> {
         let (name, to) = match change {
             ColumnChange::Rename { name, to } => (name, Some(to)),
@@ -297,7 +293,6 @@ impl Constraints {
     ///
     /// # Errors
     /// As [`Self::details`].
-    #[doc(hidden)]
     pub fn index_forms(&self) -> Result<BTreeMap<String, IndexForm>> {
         let plain = self.indexes.iter().map(|(name, columns)| (name.clone(), IndexForm::plain(columns)));
         Ok(plain.chain(self.details()?.indexes).collect())
@@ -308,7 +303,6 @@ impl Constraints {
     ///
     /// # Errors
     /// As [`Self::details`].
-    #[doc(hidden)]
     pub fn forget_indexes(&mut self, is_taken: impl Fn(&str) -> bool) -> Result<()> {
         for name in self.index_forms()?.into_keys().filter(|name| is_taken(name)) {
             let columns = self.indexes.remove(&name);
@@ -328,7 +322,6 @@ impl Constraints {
 
 impl Table {
     /// Whether an index has this name, also that of its primary key or of a `UNIQUE` constraint.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_index(&self, name: &str) -> bool {
         let has = |all: Constraints| {
@@ -340,7 +333,6 @@ impl Table {
 
 impl ClusterState {
     /// As [`Self::table_of_index`], also for the index of a constraint.
-    #[doc(hidden)]
     #[must_use]
     pub fn table_of_any_index(&self, schema: &str, index: &str) -> Option<&Arc<Table>> {
         let of_constraint = || self.listed().find(|table| table.name.schema == schema && table.has_index(index));

@@ -273,14 +273,12 @@ fn added_summary(
 
 impl ClusterState {
     /// The draft of a table that the transaction which sees this state has altered.
-    #[doc(hidden)]
     #[must_use]
     pub fn draft(&self, table: TableId) -> Option<&Draft> {
         self.drafts.get(&table).map(Arc::as_ref)
     }
 
     /// A table of this state as its owners have it.
-    #[doc(hidden)]
     #[must_use]
     pub fn as_stored(&self, table: &Arc<Table>) -> Arc<Table> {
         let stored = |draft: &Draft| Arc::new(draft.in_columns(table, &draft.stored.schema.0));

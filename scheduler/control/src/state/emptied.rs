@@ -32,7 +32,6 @@ pub struct Emptied {
 
 impl ClusterState {
     /// The partitions whose history expired at least `lag` ago. `None` if there are none, or none may go now.
-    #[doc(hidden)]
     #[must_use]
     pub fn emptied(&self, table: &Table, now_ms: u64, lag: Duration) -> Option<Emptied> {
         let is_copied =

@@ -102,7 +102,6 @@ fn has_dependent(what: &TableName, dependent: &str) -> Error {
     Error::invalid(format!("{dependent} depends on type {what}")).refined(Refinement::HasDependents)
 }
 
-#[doc(hidden)]
 impl ClusterState {
     pub fn enums(&self) -> impl Iterator<Item = &Arc<EnumType>> {
         self.objects.enums.values()

@@ -136,7 +136,6 @@ impl ClusterState {
     }
 
     /// The name that an executor last reported.
-    #[doc(hidden)]
     #[must_use]
     pub fn executor_name(&self, id: &ExecutorId) -> Option<&str> {
         self.executor_names.get(id).map(String::as_str)

@@ -47,7 +47,6 @@ impl FileReaders {
 
 impl ClusterState {
     /// The grantees of `READ FILES`.
-    #[doc(hidden)]
     pub fn file_readers(&self) -> impl Iterator<Item = &str> {
         self.accounts.file_readers.0.iter().map(String::as_str)
     }

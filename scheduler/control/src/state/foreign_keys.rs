@@ -13,7 +13,6 @@ use super::{ClusterState, Table};
 const MAX_PER_TABLE: usize = 200;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ForeignKey {
     pub columns: Vec<String>,
     /// The referenced table.
@@ -32,7 +31,6 @@ impl ForeignKey {
 
 impl ClusterState {
     /// The foreign keys of a table, each with its name and the referenced table.
-    #[doc(hidden)]
     pub fn foreign_keys(&self, table: TableId) -> impl Iterator<Item = (&String, &ForeignKey, &Arc<Table>)> {
         let keys = self.objects.foreign_keys.get(&table).into_iter().flatten();
         keys.filter_map(|(name, key)| Some((name, key, self.existing_table(key.table).ok()?)))

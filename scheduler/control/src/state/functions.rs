@@ -182,7 +182,6 @@ impl Function {
     }
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// Ordered by schema, name and number of parameters.
     #[must_use]

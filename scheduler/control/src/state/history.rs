@@ -60,7 +60,6 @@ impl Table {
     ///
     /// # Errors
     /// `NotFound` if they are not remembered.
-    #[doc(hidden)]
     pub fn schema_at(&self, version: u64) -> Result<SchemaRef, Error> {
         match self.alterations.iter().position(|alteration| alteration.version > version) {
             None => Ok(Arc::clone(&self.schema.0)),

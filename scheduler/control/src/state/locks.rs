@@ -242,7 +242,6 @@ impl Locks {
 }
 
 impl ClusterState {
-    #[doc(hidden)]
     #[must_use]
     pub fn locks(&self) -> &Locks {
         &self.locks
@@ -300,7 +299,6 @@ impl ClusterState {
     }
 
     /// These tables, and those that their loads replace.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_replaced(&self, tables: impl IntoIterator<Item = TableId>) -> Vec<TableId> {
         let replaced = |table: TableId| self.tables.get(&table)?.load?.replaces;

@@ -9,7 +9,6 @@ use ancho_core::{
 
 use super::{CONSTRAINTS, ClusterState, Table, TableName, definitions::is_pending_schema};
 
-#[doc(hidden)]
 impl TableName {
     /// The tables and views that a query names.
     #[must_use]
@@ -28,7 +27,6 @@ impl TableName {
     }
 }
 
-#[doc(hidden)]
 impl Table {
     #[must_use]
     pub fn is_materialized_view(&self) -> bool {
@@ -65,7 +63,6 @@ impl Table {
 }
 
 impl ClusterState {
-    #[doc(hidden)]
     #[must_use]
     pub fn is_materialized_view(&self, name: &TableName) -> bool {
         self.table(name).is_some_and(|table| table.is_materialized_view())

@@ -23,7 +23,6 @@ pub(crate) struct LastChanges {
 
 impl Table {
     /// Whether `spec` only adds numbered partitions to those that the table has.
-    #[doc(hidden)]
     #[must_use]
     pub fn can_grow_to(&self, spec: &PartitionSpec) -> bool {
         let count = |spec: &PartitionSpec| spec.auto_layout().map_or(1, |layout| layout.count);
@@ -85,7 +84,6 @@ impl ClusterState {
     /// Whether, since the `stored` versions, rows have left `lost` and rows have entered another partition.
     ///
     /// A partition that was recovered meanwhile began with stored rows, which are later ones unless these are the newest.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_duplicate_rows(
         &self,

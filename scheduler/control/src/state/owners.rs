@@ -111,7 +111,6 @@ impl Owners {
     }
 }
 
-#[doc(hidden)]
 impl ClusterState {
     #[must_use]
     pub fn has_owned(&self, object: &Owned) -> bool {

@@ -293,26 +293,22 @@ fn conditions_mut(security: &mut RowSecurity) -> impl Iterator<Item = &mut RowCo
 
 impl ClusterState {
     /// `None` for a table that has no policy, and whose switches are off.
-    #[doc(hidden)]
     #[must_use]
     pub fn row_security(&self, name: &TableName) -> Option<&Arc<RowSecurity>> {
         self.policies.of(name)
     }
 
-    #[doc(hidden)]
     pub fn all_row_security(&self) -> impl ExactSizeIterator<Item = (&TableName, &Arc<RowSecurity>)> {
         self.policies.tables.iter().map(|(name, security)| (name, security))
     }
 
     /// Each policy with its table and name.
-    #[doc(hidden)]
     pub fn policies(&self) -> impl Iterator<Item = (&TableName, &String, &Policy)> {
         self.all_row_security()
             .flat_map(|(table, security)| security.policies.iter().map(move |(name, policy)| (table, name, policy)))
     }
 
     /// The tables and names of those with a condition that `depends` is true for.
-    #[doc(hidden)]
     #[must_use]
     pub fn dependent_policies(&self, depends: &dyn Fn(&TableName, &RowCondition) -> bool) -> Vec<(TableName, String)> {
         let found = self.policies().filter(|(table, _, policy)| policy.conditions().any(|own| depends(table, own)));
@@ -320,7 +316,6 @@ impl ClusterState {
     }
 
     /// The same for those that call one of these functions, also through others.
-    #[doc(hidden)]
     #[must_use]
     pub fn policies_calling(&self, functions: &BTreeSet<Signature>) -> Vec<(TableName, String)> {
         self.dependent_policies(&|_, condition| {
@@ -335,14 +330,12 @@ impl ClusterState {
     }
 
     /// The settings that policies read, in lower case.
-    #[doc(hidden)]
     #[must_use]
     pub fn policy_settings(&self) -> &BTreeSet<String> {
         &self.policies.settings
     }
 
     /// The row security of a table, if it holds for this user.
-    #[doc(hidden)]
     #[must_use]
     pub fn restriction(&self, access: &Access, name: &TableName) -> Option<&Arc<RowSecurity>> {
         self.row_security(name)
@@ -350,7 +343,6 @@ impl ClusterState {
     }
 
     /// Whether policies or column grants hide a part of a table from this user.
-    #[doc(hidden)]
     #[must_use]
     pub fn hides_part(&self, access: &Access, name: &TableName) -> bool {
         self.restriction(access, name).is_some()
@@ -361,7 +353,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// `PermissionDenied`.
-    #[doc(hidden)]
     pub fn check_whole_table(&self, access: &Access, name: &TableName, what: &str) -> Result<()> {
         let is_allowed = self.restriction(access, name).is_none() || access.owns(name);
         access.unless(is_allowed, || format!("to own table {name}, which has row-level security, for {what}"))
@@ -434,7 +425,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// `NotFound`; `Invalid` for a view.
-    #[doc(hidden)]
     pub fn check_policy_table(&self, name: &TableName) -> Result<()> {
         if self.view(name).is_some() || self.is_materialized_view(name) {
             return Err(Error::invalid(format!("{name} is a view, not a table")).refined(Refinement::WrongObjectType));
@@ -520,7 +510,6 @@ impl ClusterState {
     }
 
     /// Whether a table that exists or was dropped has row security, under whatever name.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_secured(&self, id: TableId) -> bool {
         let security = match self.undo.dropped.get(&id) {
@@ -531,21 +520,18 @@ impl ClusterState {
     }
 
     /// Whether a plan that reads a table or view may depend on who runs it.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_protected(&self, name: &TableName) -> bool {
         self.row_security(name).is_some_and(|own| own.is_enabled) || self.accounts.columns.on(name).next().is_some()
     }
 
     /// Whether any table or view is.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_protection(&self) -> bool {
         !(self.policies.tables.is_empty() && self.accounts.columns.is_empty())
     }
 
     /// The names that the policies of these tables read, and those that views and further policies lead to.
-    #[doc(hidden)]
     #[must_use]
     pub fn read_by_policies<'a>(&'a self, names: impl IntoIterator<Item = &'a TableName>) -> BTreeSet<TableName> {
         let (mut found, mut open) = (BTreeSet::new(), Vec::from_iter(names));

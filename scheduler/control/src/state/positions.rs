@@ -21,7 +21,6 @@ const MAX_TOKEN_BYTES: usize = 256 * 1024;
 
 /// The parameter that holds the position at which the table of a topic began. It is part of the table's definition, so it
 /// outlasts the rows and their position. From cluster version 4 on.
-#[doc(hidden)]
 pub const FIRST_POSITION: &str = "__ancho_first_position";
 
 /// Moves a table's position, as a compare-and-swap.
@@ -58,7 +57,6 @@ impl ClusterState {
     }
 
     /// The scheduler that follows each dataset's change stream, from cluster version 3 on.
-    #[doc(hidden)]
     #[must_use]
     pub fn stream_schedulers(&self) -> &BTreeMap<String, u64> {
         &self.stream_schedulers

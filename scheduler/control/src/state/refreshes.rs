@@ -41,7 +41,6 @@ pub(crate) struct Refreshes {
 }
 
 /// How a query was refreshed. It commits with the rows, as the field `report` of the table's source position.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RefreshReport {
@@ -67,7 +66,6 @@ impl RefreshReport {
 }
 
 /// A refresh of a materialized view that commits with a transaction. Times are milliseconds since the epoch.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StagedRefresh {
     pub id: Uuid,
@@ -81,7 +79,6 @@ pub struct StagedRefresh {
 }
 
 /// What commits with the rows of an incremental refresh.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StagedChange {
     pub position: PositionUpdate,
@@ -424,7 +421,6 @@ impl ClusterState {
     }
 
     /// Whether an attempt has ended by itself, and successfully.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_refreshed(&self, dataset: &str, id: Uuid) -> bool {
         let is_it = |record: &RefreshRecord| {
@@ -434,7 +430,6 @@ impl ClusterState {
     }
 
     /// How an attempt in the history refreshed a query.
-    #[doc(hidden)]
     #[must_use]
     pub fn refresh_report(&self, dataset: &str, attempt: Uuid) -> Option<&RefreshReport> {
         self.refreshes.reports.get(dataset)?.get(&attempt)

@@ -178,7 +178,6 @@ pub fn check_role_name(name: &str) -> Result<()> {
     Ok(())
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// Whether it names a user, a role or the user of a JWT. Those are not stored, so any such name counts.
     #[must_use]

@@ -28,7 +28,6 @@ const FILTER_SHARE: u64 = 8;
 
 impl ClusterState {
     /// Whether an executor can take a further partition of this size.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_room(&self, executor: &ExecutorId, bytes: u64) -> bool {
         self.rooms.get(executor).is_none_or(|room| *room > bytes)
@@ -54,14 +53,12 @@ impl ClusterState {
     }
 
     /// The bytes of a disk that placement may use.
-    #[doc(hidden)]
     #[must_use]
     pub fn room_on(disk: &Disk) -> u64 {
         disk.usable_bytes().saturating_sub(disk.reserve_bytes.min(MAX_HEADROOM))
     }
 
     /// The command that records these measurements, if they matter. Executors without one keep their entry.
-    #[doc(hidden)]
     #[must_use]
     pub fn room_update(&self, disks: &BTreeMap<ExecutorId, Disk>) -> Option<Command> {
         let stored = self.tables.values().map(|table| table.bytes()).fold(0, u64::saturating_add);

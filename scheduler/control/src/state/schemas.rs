@@ -135,7 +135,6 @@ impl TableName {
     }
 
     /// The name for errors, without the hidden schema of an uncommitted table or of a relayout's copy.
-    #[doc(hidden)]
     #[must_use]
     pub fn shown(&self) -> String {
         let is_hidden = is_pending_schema(&self.schema) || self.schema.starts_with(super::relayout::COPY_SCHEMA);
@@ -196,7 +195,6 @@ impl ClusterState {
     }
 
     /// The settings of the results cache, if it is on.
-    #[doc(hidden)]
     #[must_use]
     pub fn results_cache(&self) -> Option<ResultsCacheOptions> {
         self.objects.results_cache

@@ -146,14 +146,12 @@ impl SourceCatalog {
 }
 
 impl ClusterState {
-    #[doc(hidden)]
     #[must_use]
     pub fn source_catalogs(&self) -> &BTreeMap<String, Arc<SourceCatalog>> {
         &self.objects.source_catalogs
     }
 
     /// The datasets of a catalog, by name.
-    #[doc(hidden)]
     #[must_use]
     pub fn datasets_of_catalog(&self, catalog: &str) -> BTreeMap<String, DatasetSpec> {
         let stored = self.listed().filter_map(|table| Some(&table.dataset.as_ref()?.definition));
@@ -163,7 +161,6 @@ impl ClusterState {
     }
 
     /// The dataset that `catalog.schema.table` means.
-    #[doc(hidden)]
     #[must_use]
     pub fn catalog_dataset(&self, catalog: &str, schema: &str, table: &str) -> Option<&str> {
         let source = format!("{schema}.{table}");

@@ -91,27 +91,23 @@ impl StreamChange {
 }
 
 impl ClusterState {
-    #[doc(hidden)]
     #[must_use]
     pub fn stream_status(&self, table: TableId) -> Option<&StreamStatus> {
         self.stream_reports.tables.get(&table)
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn streams_reported_ms(&self, scheduler: u64) -> Option<u64> {
         self.stream_reports.reported_ms.get(&scheduler).copied()
     }
 
     /// How much of its log the source of a table keeps for this cluster.
-    #[doc(hidden)]
     #[must_use]
     pub fn source_log_bytes(&self, table: TableId) -> Option<u64> {
         self.stream_reports.log_bytes.get(self.stream_status(table)?.log.as_ref()?).copied()
     }
 
     /// The time of the oldest change that may not be visible; `None` while the stream keeps up.
-    #[doc(hidden)]
     #[must_use]
     pub fn stream_behind_since_ms(&self, table: &Table, now_ms: u64) -> Option<u64> {
         let Some(status) = self.stream_status(table.id) else {
@@ -124,7 +120,6 @@ impl ClusterState {
     }
 
     /// Why a dataset needs attention.
-    #[doc(hidden)]
     #[must_use]
     pub fn dataset_error(&self, table: &Table) -> Option<String> {
         let mut causes: Vec<&str> =

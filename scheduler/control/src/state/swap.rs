@@ -37,7 +37,6 @@ pub struct TableSwap {
     pub write_id: WriteId,
 }
 
-#[doc(hidden)]
 impl Table {
     /// The ID that it has once its transaction has committed.
     #[must_use]

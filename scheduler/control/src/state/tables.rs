@@ -432,7 +432,6 @@ impl ClusterState {
     }
 
     /// Fails if an executor serves the partition.
-    #[doc(hidden)]
     pub fn check_lost(&self, table: &Table, partition: &Partition) -> Result<(), Error> {
         let Some(owner) = self.serving_owner(partition) else { return Ok(()) };
         Err(Error::conflict(format!(

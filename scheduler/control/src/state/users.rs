@@ -197,7 +197,6 @@ pub enum UserChange {
 
 impl User {
     /// The Argon2 hash and the SCRAM verifier in a [`User::password_hash`].
-    #[doc(hidden)]
     #[must_use]
     pub fn split_hash(stored: &Secret) -> (&str, Option<&str>) {
         stored.expose().split_once(' ').map_or((stored.expose(), None), |(hash, verifier)| (hash, Some(verifier)))

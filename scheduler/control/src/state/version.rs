@@ -200,7 +200,6 @@ impl Executor {
     }
 
     /// The compute group that it is a member of. A member owns nothing.
-    #[doc(hidden)]
     #[must_use]
     pub fn group(&self) -> Option<&str> {
         compute_group::untag(VersionRange::untag(&self.version).0).1

@@ -39,7 +39,6 @@ impl ViewIndexes {
     }
 }
 
-#[doc(hidden)]
 impl Table {
     /// Whether it could have a secondary index over these columns.
     #[must_use]
@@ -58,7 +57,6 @@ impl Table {
     }
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// The indexes that a view has asked for.
     #[must_use]

@@ -216,7 +216,6 @@ fn built_in(name: &str) -> Option<(&'static str, u64, u64)> {
 
 impl ClusterState {
     /// The class of this name.
-    #[doc(hidden)]
     #[must_use]
     pub fn workload_class(&self, name: &str) -> Option<WorkloadClass> {
         let classes = &self.accounts.classes;
@@ -236,7 +235,6 @@ impl ClusterState {
     }
 
     /// The names of all classes, and whether each is built in.
-    #[doc(hidden)]
     #[must_use]
     pub fn workload_classes(&self) -> BTreeMap<&str, bool> {
         let mut all: BTreeMap<&str, bool> = BTreeMap::new();
@@ -248,7 +246,6 @@ impl ClusterState {
     }
 
     /// The users who were given a class, and those who may choose it.
-    #[doc(hidden)]
     #[must_use]
     pub fn workload_class_users(&self, name: &str) -> [Vec<&str>; 2] {
         let Classes { assigned, granted, .. } = &self.accounts.classes;
@@ -259,7 +256,6 @@ impl ClusterState {
     }
 
     /// The class of a user's sessions that choose none.
-    #[doc(hidden)]
     #[must_use]
     pub fn workload_class_of(&self, access: &Access) -> &str {
         let assigned = access.stored_user().and_then(|user| self.accounts.classes.assigned.get(user));
@@ -270,7 +266,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// `NotFound` or `PermissionDenied`.
-    #[doc(hidden)]
     pub fn check_workload_class(&self, access: &Access, name: &str) -> Result<()> {
         let classes = &self.accounts.classes;
         classes.require(name)?;
@@ -281,7 +276,6 @@ impl ClusterState {
     }
 
     /// The compute group on which the queries of a class run.
-    #[doc(hidden)]
     #[must_use]
     pub fn compute_group_of(&self, class: &str) -> Option<&str> {
         self.accounts.classes.groups.get(class).map(String::as_str)
@@ -291,7 +285,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// `PermissionDenied`.
-    #[doc(hidden)]
     pub fn check_compute_group(&self, access: &Access, name: &str) -> Result<()> {
         let mut classes = self.accounts.classes.groups.iter().filter(|(_, group)| group.as_str() == name);
         let is_allowed =
@@ -300,7 +293,6 @@ impl ClusterState {
     }
 
     /// Whether an executor or a class names this compute group.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_compute_group(&self, name: &str) -> bool {
         self.executors.values().any(|executor| executor.group() == Some(name))

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     identity::{Role, Secret},
+    tls::Connection,
 };
 use axum::{
     Extension, Json, Router,
@@ -23,7 +24,7 @@ use super::{
     peer,
     rules::{self, Rule},
 };
-use crate::{connection::Connection, request::Principal};
+use crate::request::Principal;
 
 const MAX_LOGIN_BYTES: usize = 16 * 1024;
 const LOGIN_BODY_TIMEOUT: Duration = Duration::from_secs(10);

@@ -8,7 +8,6 @@ mod credentials;
 mod flight_layer;
 mod http_layer;
 pub mod rules;
-#[doc(hidden)]
 pub mod scram;
 
 use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
@@ -16,6 +15,7 @@ use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 use ancho_core::{
     error::{Error, Result},
     identity::{Identity, Role, Secret},
+    tls::Connection,
 };
 use futures::future::BoxFuture;
 use http::{Extensions, HeaderMap, header};
@@ -25,7 +25,6 @@ pub use self::{
     flight_layer::{ProtectedFlight, handshake_token},
     http_layer::protect_http,
 };
-use crate::connection::Connection;
 
 /// Checks credentials. `peer` is the client's address, for rate limits and the audit log.
 pub trait Authenticator: fmt::Debug + Send + Sync + 'static {
@@ -56,19 +55,16 @@ pub trait Authenticator: fmt::Debug + Send + Sync + 'static {
     ) -> BoxFuture<'a, Result<()>>;
 
     /// The role of a user who logged in earlier; an error if the credential is no longer valid.
-    #[doc(hidden)]
     fn current_role(&self, user: &Identity) -> Result<Option<Role>> {
         Ok(user.role)
     }
 
     /// The verifier for a SCRAM exchange, whether or not the user exists; `None` if SCRAM is off.
-    #[doc(hidden)]
     fn scram_verifier<'a>(&'a self, _user: &'a str) -> BoxFuture<'a, Result<Option<Secret>>> {
         Box::pin(async { Ok(None) })
     }
 
     /// Ends a SCRAM exchange. `proved` is its verifier if the client knew the password.
-    #[doc(hidden)]
     fn finish_scram<'a>(
         &'a self,
         _user: &'a str,

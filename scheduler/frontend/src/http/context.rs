@@ -1,6 +1,7 @@
 //! Gives each request its context: user, session and query ID.
 use std::sync::Arc;
 
+use ancho_core::tls::Connection;
 use axum::{
     extract::{Request, State},
     middleware::Next,
@@ -10,7 +11,6 @@ use http::{HeaderValue, header};
 
 use super::{SLICE_BYTES, error::HttpError};
 use crate::{
-    connection::Connection,
     request::{Protocol, RequestContext},
     service::Service,
     session::Sessions,

@@ -28,7 +28,6 @@ use std::sync::Arc;
 use axum::{Extension, Router, extract::DefaultBodyLimit, middleware::from_fn_with_state};
 
 pub use self::queries::{QueryPeers, SharedPeers, answer_peer};
-pub use crate::compat::adapter::{router, router_with};
 use crate::{jobs::Jobs, service::Service, session::Sessions};
 
 /// Size that parts of an answer aim for.

@@ -161,7 +161,6 @@ pub(super) fn unrendered(error: ArrowError) -> Error {
 }
 
 /// Lists, structs and maps as strings of JSON, as CSV has them.
-#[doc(hidden)]
 pub fn json_strings(array: &dyn Array) -> Result<LargeStringArray> {
     let cell = Cell::new(array, BigIntegers::Numbers).map_err(unrendered)?;
     let text = |row: usize| -> Result<Option<String>> {

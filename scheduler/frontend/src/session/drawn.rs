@@ -12,7 +12,6 @@ pub(super) struct Drawn {
     latest: Option<u32>,
 }
 
-#[doc(hidden)]
 impl Session {
     /// Notes the current value of a sequence, which `is_drawn` or else was set.
     pub fn note_value(&self, sequence: u32, value: i64, is_drawn: bool) {

@@ -4,21 +4,17 @@
 //! returns the session cookie is recognized by that instead. HTTP requests and proxied calls have only the cookie,
 //! because their connection may carry other clients' requests. The cookie holds the settings too, so they survive a
 //! change of scheduler.
-#[doc(hidden)]
 pub mod activity;
-#[doc(hidden)]
 pub mod commands;
 mod cookie;
 mod drawn;
 mod isolation;
-#[doc(hidden)]
 pub mod listing;
 mod postgresql;
 pub(crate) mod prepared;
 mod registry;
 mod settings;
 mod state;
-#[doc(hidden)]
 pub mod undo;
 mod values;
 
@@ -31,5 +27,4 @@ pub use self::{
     settings::Settings,
     state::Session,
 };
-#[doc(hidden)]
 pub use state::WeakSession;

@@ -18,7 +18,6 @@ const MAX_STATEMENTS: usize = 1000;
 const MAX_BYTES: usize = 16 << 20;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct NamedStatement {
     /// With a cast around each placeholder whose type was declared.
     pub sql: String,
@@ -71,7 +70,6 @@ impl Session {
     ///
     /// # Errors
     /// The name is taken, or the session has too many.
-    #[doc(hidden)]
     pub fn prepare(&self, name: String, statement: NamedStatement) -> Result<()> {
         // A cookie cannot restore it.
         drop(self.ended());
@@ -94,7 +92,6 @@ impl Session {
     ///
     /// # Errors
     /// There is no statement of that name.
-    #[doc(hidden)]
     pub fn deallocate(&self, which: &Deallocate) -> Result<()> {
         let mut state = self.state();
         if let Deallocate::Named(name) = which {

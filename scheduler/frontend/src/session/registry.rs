@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use ancho_core::tls::Connection;
 use http::HeaderMap;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
@@ -13,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::{cookie::Cookie, state::Session};
-use crate::connection::Connection;
 
 /// Most sessions of one scheduler.
 const MAX_SESSIONS: usize = 10_000;

@@ -72,7 +72,6 @@ const MESSAGE_LEVELS: [&str; 11] =
 
 /// What a request wants to differ from the scheduler's flags.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Settings {
     /// A limit on planning time. It cannot exceed `--planning-timeout`.
     pub planning_timeout: Option<Duration>,
@@ -94,25 +93,18 @@ pub struct Settings {
     message_level: Option<&'static str>,
     default_read_only: bool,
     /// The mode of the transaction that a statement runs in, if it chose one. No session stores it.
-    #[doc(hidden)]
     pub transaction_read_only: Option<bool>,
     /// The session's workload class; without it the user's. The scheduler replaces it by the class that applies.
-    #[doc(hidden)]
     pub workload_class: Option<String>,
     /// The session's compute group; without it that of the class. The scheduler replaces it by the group that applies.
-    #[doc(hidden)]
     pub compute_group: Option<String>,
     /// That of `SET ROLE`. A client can put any name here, so the scheduler checks it for each statement.
-    #[doc(hidden)]
     pub role: Option<String>,
     /// The same for `SET SESSION AUTHORIZATION`.
-    #[doc(hidden)]
     pub session_authorization: Option<String>,
     /// Whether the current role is an admin. The scheduler fills it in; no session stores it.
-    #[doc(hidden)]
     pub is_superuser: bool,
     /// The limit of the PostgreSQL port, in the same way.
-    #[doc(hidden)]
     pub max_connections: usize,
     dialect: SqlDialect,
     /// That of the front end, to which `RESET` returns.
@@ -123,21 +115,18 @@ pub struct Settings {
 
 impl Settings {
     /// The defaults of a front end with this dialect.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_dialect(dialect: SqlDialect) -> Self {
         Self { dialect, default_dialect: dialect, ..Self::default() }
     }
 
     /// The settings after `RESET ALL`.
-    #[doc(hidden)]
     #[must_use]
     pub fn defaults(&self) -> Self {
         Self::in_dialect(self.default_dialect)
     }
 
     /// Whose meaning statements have.
-    #[doc(hidden)]
     #[must_use]
     pub fn dialect(&self) -> SqlDialect {
         self.dialect
@@ -150,7 +139,6 @@ impl Settings {
     }
 
     /// Whether writes are refused.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         self.transaction_read_only.unwrap_or(self.default_read_only)
@@ -166,14 +154,12 @@ impl Settings {
     }
 
     /// False if a statement is to fail rather than be filtered by a row policy.
-    #[doc(hidden)]
     #[must_use]
     pub fn row_security(&self) -> bool {
         self.other("row_security") != Some("off")
     }
 
     /// Whether `EXPLAIN` gives one column with costs, as PostgreSQL does.
-    #[doc(hidden)]
     #[must_use]
     pub fn explains_as_postgresql(&self) -> bool {
         self.other("explain_format") == Some("postgresql")
@@ -190,14 +176,12 @@ impl Settings {
     }
 
     /// How long a statement may wait for a lock.
-    #[doc(hidden)]
     #[must_use]
     pub fn lock_timeout(&self) -> Option<Duration> {
         self.timeout("lock_timeout")
     }
 
     /// How long the session may wait for its client, inside a transaction or outside one.
-    #[doc(hidden)]
     #[must_use]
     pub fn idle_timeout(&self, in_transaction: bool) -> Option<Duration> {
         self.timeout(if in_transaction { "idle_in_transaction_session_timeout" } else { "idle_session_timeout" })
@@ -234,7 +218,6 @@ impl Settings {
     }
 
     /// Whether a setting that only tunes PostgreSQL has another value than its default.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_tuned(&self, name: &str) -> bool {
         let parameter = postgresql::find(name).filter(|parameter| parameter.effect == Effect::Tuning);
@@ -242,14 +225,12 @@ impl Settings {
     }
 
     /// The names that `RESET ALL` concerns beside those of [`Self::names`].
-    #[doc(hidden)]
     #[must_use]
     pub fn other_names(&self) -> Vec<String> {
         self.others().map(|(name, _)| name.clone()).collect()
     }
 
     /// The name in lower case, if it is that of a custom setting: identifiers with dots between them.
-    #[doc(hidden)]
     #[must_use]
     pub fn custom(name: &str) -> Option<String> {
         let is_identifier = |part: &str| {
@@ -265,7 +246,6 @@ impl Settings {
     ///
     /// # Errors
     /// `Invalid` if there can be no such setting.
-    #[doc(hidden)]
     pub fn key(name: &str) -> Result<String> {
         Self::custom(name).map_or_else(|| Self::canonical(name).map(str::to_owned), Ok)
     }

@@ -100,20 +100,17 @@ impl Session {
     }
 
     /// What `pg_backend_pid()` returns. Rarely, two sessions have the same.
-    #[doc(hidden)]
     #[must_use]
     pub fn process_id(&self) -> i32 {
         i32::from_str_radix(&self.id()[..7], 16).unwrap_or_default()
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn downgrade(&self) -> WeakSession {
         WeakSession(Arc::downgrade(&self.0))
     }
 
     /// Ends the session. A client on the PostgreSQL port gets `reason`, and is disconnected.
-    #[doc(hidden)]
     pub fn terminate(&self, reason: Error) {
         let _ = self.0.terminated.set(reason);
         self.0.ended.cancel();
@@ -124,14 +121,12 @@ impl Session {
     }
 
     /// What it is doing, if it is a connection to the PostgreSQL port.
-    #[doc(hidden)]
     #[must_use]
     pub fn activity(&self) -> Option<Activity> {
         self.state().activity
     }
 
     /// Notes that the scheduler runs a statement of it.
-    #[doc(hidden)]
     pub fn note_statement(&self) {
         if let Some(activity) = &mut self.state().activity {
             activity.control = None;
@@ -199,7 +194,6 @@ impl Session {
     }
 
     /// Cancelled when the session ends. Unlike [`ended`](Self::ended), it changes nothing.
-    #[doc(hidden)]
     #[must_use]
     pub fn watch_end(&self) -> CancellationToken {
         self.0.ended.clone()

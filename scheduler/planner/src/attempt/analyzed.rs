@@ -1,7 +1,7 @@
 //! Runs plans that are made from the parts of an optimized one, which must not be analyzed a second time.
 use std::sync::Arc;
 
-use ancho_common::plan::{one_call::OneCallTasks, profile::Profile, teardown::BackgroundTeardown};
+use ancho_exec::plan::{one_call::OneCallTasks, profile::Profile, teardown::BackgroundTeardown};
 use arrow::array::RecordBatch;
 use datafusion::{
     common::alias::AliasGenerator, execution::SendableRecordBatchStream, logical_expr::LogicalPlan,

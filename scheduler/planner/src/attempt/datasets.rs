@@ -4,7 +4,7 @@
 //! filters down, and a query for one stored row that passes them decides it.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{ids::TableId, tree::PlanTree};
+use ancho_core::{ids::TableId, tree::PlanTree};
 use datafusion::{
     common::{
         TableReference,

@@ -1,13 +1,13 @@
 //! Queries whose result is the union of their results over the partitions of one table.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{Table, undo::Point};
+use ancho_core::{
     error::{Error, Result},
     fingerprint::Fingerprint,
     ids::PartitionId,
     tree::Tree,
 };
-use ancho_control::state::{Table, undo::Point};
 use datafusion::{
     common::tree_node::Transformed,
     datasource::provider_as_source,
@@ -36,7 +36,6 @@ impl Attempt {
     ///
     /// # Errors
     /// Those of time travel, so a grant on a view does not open former versions of its table.
-    #[doc(hidden)]
     pub async fn divisible(&self, plan: LogicalPlan, version: Option<u64>) -> Result<Option<Divisible>> {
         let Some(table) = scanned(&plan).filter(|table| !table.name.is_temporary()) else { return Ok(None) };
         let (is_first, version) = (version.is_none(), version.unwrap_or(table.version));
@@ -70,7 +69,6 @@ impl Attempt {
     }
 
     /// Has its scans skip all other partitions.
-    #[doc(hidden)]
     pub fn restrict_to(&mut self, partitions: impl Iterator<Item = PartitionId>) {
         self.session.config_mut().set_extension(Arc::new(OnlyPartitions(partitions.collect())));
     }

@@ -1,7 +1,6 @@
 //! One try at planning and running a query, on one view of the cluster.
 mod analyzed;
 mod datasets;
-#[doc(hidden)]
 pub mod divisible;
 mod fitted_session;
 mod generic;
@@ -9,7 +8,6 @@ mod recursive;
 mod reroute;
 mod shared_rows;
 pub(crate) mod sharing;
-#[doc(hidden)]
 pub mod used_tables;
 
 use std::{
@@ -17,15 +15,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     compute::{task, workload::Workload},
     error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
-    plan::{
-        budget, one_call::OneCallTasks, running::RunningQuery, scan::PlacedPartition, task_functions,
-        teardown::BackgroundTeardown,
-    },
     trace::Span,
+};
+use ancho_exec::plan::{
+    budget, one_call::OneCallTasks, running::RunningQuery, scan::PlacedPartition, task_functions,
+    teardown::BackgroundTeardown,
 };
 use ancho_sql::{
     ast::duplicate_columns,
@@ -140,7 +138,6 @@ impl Attempt {
     }
 
     /// The same attempt, with the `now()` of an earlier one.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_time_of(mut self, earlier: &ExecutionProps) -> Self {
         self.session.execution_props_mut().query_execution_start_time = earlier.query_execution_start_time;
@@ -197,7 +194,6 @@ impl Attempt {
     ///
     /// # Errors
     /// As [`Self::logical`].
-    #[doc(hidden)]
     pub async fn logical_for(
         &self,
         statement: DfStatement,
@@ -386,7 +382,6 @@ impl Attempt {
     ///
     /// # Errors
     /// As [`Attempt::stream`].
-    #[doc(hidden)]
     pub async fn stream_cached(
         &mut self,
         cached: &ReusablePlan,

@@ -1,7 +1,7 @@
 //! Runs what the iterations of a recursive query read: its invariant subplans, and its other scans.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use arrow::record_batch::RecordBatch;
 use datafusion::{
     execution::memory_pool::MemoryLimit,
@@ -85,7 +85,7 @@ fn may_succeed_in_place(failure: &PlanError) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::Error;
+    use ancho_core::error::Error;
 
     use super::*;
 

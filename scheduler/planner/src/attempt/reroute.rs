@@ -1,8 +1,8 @@
 //! Ends a plan that waits for a suspect, if the next attempt can do without that executor.
 use std::{sync::Arc, task::Poll};
 
-use ancho_common::error::Error;
 use ancho_control::state::{ClusterState, Executor, Liveness};
+use ancho_core::error::Error;
 use datafusion::{
     error::DataFusionError, execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchStreamAdapter,
 };

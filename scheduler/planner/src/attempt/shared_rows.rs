@@ -1,11 +1,9 @@
 //! Collects the rows of a subplan, and charges them to the query's memory pool until the statement ends.
 use std::sync::Arc;
 
-use ancho_common::{
-    error::{Error, ErrorKind},
-    functions::vectorized::views::compact_batch,
-    plan::pace::EndOfTask,
-};
+use ancho_core::error::{Error, ErrorKind};
+use ancho_exec::plan::pace::EndOfTask;
+use ancho_semantics::functions::vectorized::views::compact_batch;
 use arrow::{
     array::{Array, AsArray, RecordBatch},
     datatypes::SchemaRef,

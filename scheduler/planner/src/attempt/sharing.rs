@@ -4,7 +4,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 use arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::LogicalPlan;
 use futures::future::BoxFuture;

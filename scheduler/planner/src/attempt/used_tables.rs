@@ -1,8 +1,8 @@
 //! The versions of tables that an attempt depends on. They are known before its subqueries run or any scan starts.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::ids::TableId;
 use ancho_control::state::Table;
+use ancho_core::ids::TableId;
 use datafusion::{datasource::source_as_provider, error::Result, logical_expr::LogicalPlan};
 use parking_lot::Mutex;
 

@@ -1,7 +1,7 @@
 //! System tables of what the schedulers do. Like `system.queries`, they get their rows from the session.
 use std::sync::Arc;
 
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use arrow::{
     array::RecordBatch,
     datatypes::{DataType, SchemaRef, TimeUnit},

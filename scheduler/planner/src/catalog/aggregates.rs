@@ -7,16 +7,16 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     dialect::SqlDialect,
     error::{Error, Result},
     ids::TableId,
-    plan::aggregate_scan::{Candidate, RollUp},
     table_options::aggregates::{MAINTAINED_AGGREGATES, parse_views},
     tree::Tree,
-    workarounds::floats::canonicalize_keys,
 };
-use ancho_control::state::Table;
+use ancho_exec::plan::aggregate_scan::{Candidate, RollUp};
+use ancho_semantics::dialect::floats::canonicalize_keys;
 use ancho_sql::passes;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::{

@@ -1,6 +1,6 @@
 //! `system.change_streams`: how far each streamed dataset is behind its source.
-use ancho_common::clock::now_ms;
 use ancho_control::state::{Access, ClusterState, Table};
+use ancho_core::clock::now_ms;
 
 use super::{
     arrays::{Columns, flags, numbers, optional_texts, texts},

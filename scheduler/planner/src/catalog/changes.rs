@@ -1,19 +1,19 @@
 //! The inputs of an incremental view: a table at the version that the view has read, and the change since then.
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Partition, Table};
+use ancho_core::{
     alter::uncommitted::unmarked,
     clock::now_ms,
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId, WriteId},
     node_calls::{call, decode, encode},
-    plan::{
-        change_scan::{COUNT_CALL, ChangeScan, VersionPair, with_weight},
-        host::VERSION_RETENTION,
-        scan::{CayenneScanExec, PlacedPartition, ScanSource},
-    },
 };
-use ancho_control::state::{ClusterState, Partition, Table};
+use ancho_exec::plan::{
+    change_scan::{COUNT_CALL, ChangeScan, VersionPair, with_weight},
+    host::VERSION_RETENTION,
+    scan::{CayenneScanExec, PlacedPartition, ScanSource},
+};
 use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
 use datafusion::{
@@ -30,7 +30,7 @@ use futures::future::{BoxFuture, try_join_all};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::xxh64;
 
-pub(crate) use ancho_common::plan::change_scan::WEIGHT;
+pub(crate) use ancho_exec::plan::change_scan::WEIGHT;
 
 use super::table::{AnchoTable, scanned_table};
 use crate::distribute::{gather::GatherExec, topology::Topology};

@@ -1,8 +1,8 @@
 //! `system.clustering_advice`. The counts behind it are in the schedulers' memory, so a scan gets them from its session.
 use std::{fmt, sync::Arc};
 
-use ancho_common::plan::layout_calls::Reorder;
 use ancho_control::state::{ClusterState, Table};
+use ancho_exec::plan::layout_calls::Reorder;
 use arrow::{
     array::RecordBatch,
     datatypes::{DataType, SchemaRef},

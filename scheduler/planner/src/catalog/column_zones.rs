@@ -5,7 +5,7 @@
 //! would never equal.
 use std::mem;
 
-use ancho_common::{
+use ancho_core::{
     calendar::instants::is_utc,
     expressions::{columns_of, map_keeping_names},
     tree::{PlanTree, Tree},

@@ -2,14 +2,14 @@
 //! the types `JSON` and `UUID`, and the functions, which a task's context does not have.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    error::{Error, Result},
-    text_types::TextType,
-    tree::PlanTree,
-};
 use ancho_control::state::{
     Access, ClusterState, TableName,
     functions::{Function, Volatility},
+};
+use ancho_core::{
+    error::{Error, Result},
+    text_types::TextType,
+    tree::PlanTree,
 };
 use arrow::{
     array::{ArrayRef, AsArray, BooleanArray, RecordBatch, StringArray},

@@ -1,7 +1,8 @@
 //! The schema and partitions of a new table.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{Dataset, NewPartition, NewTable, Schema, TableName};
+use ancho_core::{
     convert::{storable_type, without_null_types},
     error::{Error, Result},
     partition::{PartitionSpec, Partitioner},
@@ -9,7 +10,6 @@ use ancho_common::{
     storable,
     table_options::{TableOptions, UnsupportedTypeAction},
 };
-use ancho_control::state::{Dataset, NewPartition, NewTable, Schema, TableName};
 use arrow::{
     compute::can_cast_types,
     datatypes::{DataType, Field, Schema as ArrowSchema, SchemaRef},

@@ -1,7 +1,7 @@
 //! Primary keys and hidden columns in the result of `DESCRIBE table`.
 use std::sync::Arc;
 
-use ancho_common::{dialect::SqlDialect, error::Result};
+use ancho_core::{dialect::SqlDialect, error::Result};
 use arrow::datatypes::{Field, FieldRef, Schema};
 use datafusion::{
     execution::SessionState,

@@ -1,7 +1,7 @@
 //! `system.disks`. Only the nodes know its rows, so a scan gets them from its session.
 use std::sync::Arc;
 
-use ancho_common::disk::Disk;
+use ancho_core::disk::Disk;
 use arrow::array::RecordBatch;
 use datafusion::{datasource::TableProvider, error::Result};
 use futures::future::BoxFuture;

@@ -1,12 +1,12 @@
 //! A table that the transaction has altered, as a projection of the stored one. The optimizer sees only that.
 use std::{borrow::Cow, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, drafts::Source};
+use ancho_core::{
     alter::{ColumnChange, visible},
     error::{Error, Result},
-    plan::row_ids,
+    row_ids,
 };
-use ancho_control::state::{ClusterState, Table, drafts::Source};
 use ancho_macros::async_trait;
 use arrow::datatypes::{Field, SchemaRef};
 use datafusion::{

@@ -4,7 +4,8 @@
 //! `attempt::datasets`), so no plan over it is cached, and describing it does not contact the source.
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, TableName, lookup::existing};
+use ancho_core::{
     alter::visible,
     error::{Error, Refinement, Result},
     ids::TableId,
@@ -12,7 +13,6 @@ use ancho_common::{
     spec::{DatasetSpec, refresh::ReadyState},
     tree::Tree,
 };
-use ancho_control::state::{ClusterState, Table, TableName, lookup::existing};
 use ancho_macros::async_trait;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{

@@ -1,7 +1,7 @@
 //! Files as tables: plans statements that call `read_parquet` and its kind.
 use std::{ops::ControlFlow, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     walk::Walk,
 };

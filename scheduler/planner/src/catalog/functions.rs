@@ -3,14 +3,14 @@
 //! A statement finds them on its search path. A view or function has bound its calls when it was created.
 use std::{fmt, ops::ControlFlow, sync::Arc};
 
-use ancho_common::{
-    dialect::{SqlDialect, quoted},
-    error::{Error, Result},
-    walk::Walk,
-};
 use ancho_control::state::{
     ClusterState,
     functions::{Bindings, Function, FunctionType, Volatility, bad_function, bound_function, call_key},
+};
+use ancho_core::{
+    dialect::{SqlDialect, quoted},
+    error::{Error, Result},
+    walk::Walk,
 };
 use ancho_semantics::functions::quoting::quote_ident;
 use ancho_sql::{

@@ -1,8 +1,8 @@
 //! `system.grants`: the roles and the privileges of each user.
 use std::collections::BTreeSet;
 
-use ancho_common::{clock::now_ms, release::ClusterVersion};
 use ancho_control::state::{ClusterState, Securable};
+use ancho_core::{clock::now_ms, release::ClusterVersion};
 
 use super::{
     arrays::{Columns, text_columns},

@@ -5,13 +5,13 @@
 //! can be scanned only after the binder has applied them. A plan that has reached it by another way is refused.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{
+    Access, ClusterState, Privilege, TableName, is_internal_schema, is_temporary_schema, policies::RowSecurity,
+};
+use ancho_core::{
     error::{Error, Result as CommonResult},
     identity::Role,
     ids::TableId,
-};
-use ancho_control::state::{
-    Access, ClusterState, Privilege, TableName, is_internal_schema, is_temporary_schema, policies::RowSecurity,
 };
 use ancho_macros::async_trait;
 use ancho_sql::passes::{Protected, unchecked};
@@ -70,11 +70,9 @@ pub fn role_for_system_table(name: &str) -> Option<Role> {
 }
 
 /// What a user who may not read a table is told instead of the cause of a failure.
-#[doc(hidden)]
 pub const WITHHELD_CAUSE: &str = "the cause may quote stored values, so it is shown only with SELECT on the table";
 
 /// Why work on a table failed, as a user may see it. Failed casts, duplicate keys and the names of partitions quote values.
-#[doc(hidden)]
 #[must_use]
 pub fn shown_cause<'a>((state, access): (&ClusterState, &Access), table: &TableName, cause: &'a str) -> &'a str {
     if access.holds(Privilege::Select, table) && !state.hides_part(access, table) { cause } else { WITHHELD_CAUSE }
@@ -119,12 +117,10 @@ pub struct Guard {
 }
 
 /// In a session whose `row_security` is off.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct RowSecurityOff;
 
 /// Whether the session's statement reads a table that its user may read only in part.
-#[doc(hidden)]
 #[must_use]
 pub fn reads_protected(session: &SessionState) -> bool {
     session

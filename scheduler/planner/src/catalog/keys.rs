@@ -1,7 +1,7 @@
 //! What the binder asks of the cluster state: the primary keys that a query may rely on, SQL functions, enum types, and what
 //! policies read.
-use ancho_common::table_options::TableOptions;
 use ancho_control::state::Table;
+use ancho_core::table_options::TableOptions;
 use ancho_semantics::functions::enums::Labels;
 use ancho_sql::passes::{Catalog, FoundFunction};
 use datafusion::{

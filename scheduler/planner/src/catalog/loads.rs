@@ -50,7 +50,6 @@ impl LoadProgress {
     }
 
     /// The rows that have been sent.
-    #[doc(hidden)]
     #[must_use]
     pub fn rows(&self) -> u64 {
         self.0.lock().rows

@@ -1,10 +1,8 @@
 //! The catalog `ancho`: the schemas, tables and views of the replicated state, and `system`.
-#[doc(hidden)]
 pub mod activity;
 pub mod aggregates;
 mod arrays;
 mod change_streams;
-#[doc(hidden)]
 pub mod changes;
 pub mod clustering;
 mod column_zones;
@@ -12,37 +10,27 @@ mod columns;
 mod comments;
 pub mod definition;
 mod described;
-#[doc(hidden)]
 pub mod disks;
-#[doc(hidden)]
 pub mod drafts;
 mod dropped;
-#[doc(hidden)]
 pub mod effects;
 pub mod federation;
 pub mod files;
-#[doc(hidden)]
 pub mod functions;
 mod grants;
 pub mod guard;
-#[doc(hidden)]
 pub mod keys;
 mod live;
 pub mod loads;
 pub mod names;
-#[doc(hidden)]
 pub mod object_ids;
-#[doc(hidden)]
 pub mod past;
-#[doc(hidden)]
 pub mod policies;
-#[doc(hidden)]
 pub mod postgres;
 pub mod published;
 pub mod queries;
 mod refreshes;
 mod relayouts;
-#[doc(hidden)]
 pub mod reorders;
 pub mod scope;
 pub mod scrub;
@@ -61,11 +49,11 @@ mod write_back;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{Access, ClusterState, TableName, is_internal_schema, lookup::awaited};
+use ancho_core::{
     error::{Error, Refinement, Result as CommonResult},
     tree::PlanTree,
 };
-use ancho_control::state::{Access, ClusterState, TableName, is_internal_schema, lookup::awaited};
 use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
 use datafusion::{

@@ -3,12 +3,12 @@
 //! Afterwards a name of one part is a common table expression or a table of `public`, whatever the session's search path.
 use std::{collections::BTreeMap, ops::ControlFlow};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, TEMPORARY_SCHEMA, TableName, View, is_temporary_schema};
+use ancho_core::{
     dialect::{folded, quoted},
     error::{Error, Result},
     walk::Walk,
 };
-use ancho_control::state::{ClusterState, TEMPORARY_SCHEMA, TableName, View, is_temporary_schema};
 use ancho_sql::parse::as_of;
 use datafusion::{
     common::TableReference,
@@ -83,7 +83,6 @@ impl Names<'_> {
     ///
     /// # Errors
     /// As [`Self::existing`].
-    #[doc(hidden)]
     pub fn existing_type(&self, name: &mut ObjectName) -> Result<()> {
         if let (Self::Session { state, scope, .. }, Some(own)) = (self, unqualified(name))
             && let Some(found) = super::object_ids::find_enum(state, scope, &TableReference::bare(own))
@@ -151,7 +150,6 @@ impl Names<'_> {
     ///
     /// # Errors
     /// As [`Self::existing`].
-    #[doc(hidden)]
     pub fn index(&self, name: &mut ObjectName) -> Result<()> {
         match (self, unqualified(name)) {
             (Self::Session { state, scope, .. }, Some(index)) => prepend(name, scope.schema_of_index(state, &index)),

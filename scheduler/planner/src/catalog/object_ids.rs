@@ -1,17 +1,17 @@
 //! Enum types and sequences in SQL: what their names mean, and the IDs by which stored SQL names them through any rename.
 use std::{ops::ControlFlow, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, EnumType, FoundSequence, NamedSequence, Privilege, TEMPORARY_SCHEMA, TableName,
+    functions::{Bindings, FunctionType},
+};
+use ancho_core::{
     dialect::quoted,
     error::{Error, Refinement, Result},
     postgres::PgType,
     sql_text::{quoted_identifier, significant},
     text_types::ENUM_SCHEMA,
     walk::{Walk, walk_expressions_mut},
-};
-use ancho_control::state::{
-    ClusterState, EnumType, FoundSequence, NamedSequence, Privilege, TEMPORARY_SCHEMA, TableName,
-    functions::{Bindings, FunctionType},
 };
 use ancho_semantics::functions::{enums::Labels, quoting::quote_ident};
 use ancho_sql::{ast::sequence_calls, passes::reference_of};

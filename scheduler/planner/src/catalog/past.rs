@@ -3,12 +3,12 @@
 //! A table function cannot wait for a store. It notes what it needs and fails; that is fetched, and planning starts again.
 use std::sync::{Arc, OnceLock};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Partition, Table, TableName, undo::Point};
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::TableId,
     snapshot::SnapshotSet,
 };
-use ancho_control::state::{ClusterState, Partition, Table, TableName, undo::Point};
 use datafusion::{catalog::Session, datasource::TableProvider, execution::SessionState};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -77,7 +77,6 @@ impl PastTables {
     }
 
     /// Like [`Self::prefer`], with what the owners' refusals have shown.
-    #[doc(hidden)]
     pub fn prefer_after(session: &SessionState, refusal: Refusal) {
         if let Some(tables) = session.config().get_extension::<Self>() {
             tables.refusal.get_or_init(|| refusal);

@@ -1,13 +1,13 @@
 //! What row policies and column grants leave of a table in one statement: the rules that the binder applies.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
-    dialect::SqlDialect,
-    error::{Error, Result},
-};
 use ancho_control::state::{
     Access, ClusterState, Privilege, TableName,
     policies::{Judged, PolicyCommand, RowCondition, RowSecurity},
+};
+use ancho_core::{
+    dialect::SqlDialect,
+    error::{Error, Result},
 };
 use ancho_semantics::functions::quoting::quote_ident;
 use ancho_sql::{

@@ -1,14 +1,12 @@
 //! A snapshot in an object store as a table that can be scanned.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
-    partition::Partitioner,
-    plan::{
-        snapshot_scan::{Journals, SnapshotScanExec, SnapshotSource},
-        stable_scan::{StableScanExec, filter},
-    },
-};
 use ancho_control::state::Table;
+use ancho_core::partition::Partitioner;
+use ancho_exec::plan::{
+    snapshot_scan::{Journals, SnapshotScanExec, SnapshotSource},
+    stable_scan::{StableScanExec, filter},
+};
 use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
 use datafusion::{
@@ -44,14 +42,12 @@ impl PublishedTable {
     }
 
     /// Of parts that are read from their journals.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_journals(source: SnapshotSource, journals: Journals) -> Self {
         Self { source: Arc::new(source), journals, layout: None }
     }
 
     /// Lets filters leave out parts by their keys in `table`, which must have these columns.
-    #[doc(hidden)]
     #[must_use]
     pub fn partitioned_as(self, table: Option<Arc<Table>>) -> Self {
         Self { layout: table, ..self }
@@ -70,14 +66,13 @@ impl PublishedTable {
 
     /// One of its partitions alone.
     #[must_use]
-    pub fn only(&self, partition: ancho_common::ids::PartitionId) -> Self {
+    pub fn only(&self, partition: ancho_core::ids::PartitionId) -> Self {
         let mut source = SnapshotSource::clone(&self.source);
         source.parts.retain(|part| part.partition == partition);
         Self::of_journals(source, Arc::clone(&self.journals))
     }
 
     /// Rows of all its parts.
-    #[doc(hidden)]
     #[must_use]
     pub fn rows(&self) -> u64 {
         self.source.parts.iter().map(|part| part.rows).sum()
@@ -98,7 +93,7 @@ impl PublishedTable {
             if !is_in_group && !others.is_empty() && others.len() == topology.state.live_owners().count() {
                 if !self.journals.is_empty() {
                     let text = "reading a journal needs an executor of this scheduler's release; finish the upgrade";
-                    return Err(ancho_common::error::Error::unsupported(text).into());
+                    return Err(ancho_core::error::Error::unsupported(text).into());
                 }
                 return Ok(Arc::new(StableScanExec::of_snapshot(&self.source, projection, &others, streams)?));
             }

@@ -1,7 +1,7 @@
 //! `system.queries`. Its rows depend on the user and the moment, so a scan gets them from its session.
 use std::{fmt, sync::Arc};
 
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use arrow::{
     array::RecordBatch,
     datatypes::{DataType, SchemaRef, TimeUnit},

@@ -1,9 +1,9 @@
 //! `system.refreshes`: the latest refreshes of each dataset, the one that runs, and the next one.
-use ancho_common::{clock::now_ms, spec::DatasetSpec};
 use ancho_control::{
     refresh::{self, Declared, Policy},
     state::{Access, ClusterState, Privilege, RefreshEnd, RefreshReport, TableName, Trigger},
 };
+use ancho_core::{clock::now_ms, spec::DatasetSpec};
 
 use super::{
     arrays::{Columns, numbers, optional_texts, optional_times, texts},

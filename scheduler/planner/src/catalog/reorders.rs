@@ -1,8 +1,9 @@
 //! `system.reorders`: the orders that partitions took on for their scans. A scan gets them from its session.
 use std::{collections::HashMap, fmt, sync::Arc};
 
-use ancho_common::{ids::TableId, plan::layout_calls::Reorder};
 use ancho_control::state::{ClusterState, TableName};
+use ancho_core::ids::TableId;
+use ancho_exec::plan::layout_calls::Reorder;
 use arrow::array::RecordBatch;
 use datafusion::{datasource::TableProvider, error::Result};
 use futures::future::BoxFuture;

@@ -1,8 +1,8 @@
 //! What a session changes about the meaning of a statement, and the catalog as that session sees it.
 use std::sync::Arc;
 
-use ancho_common::error::Result;
 use ancho_control::state::{ClusterState, TableName, is_internal_schema, is_temporary_schema};
+use ancho_core::error::Result;
 use ancho_macros::async_trait;
 use datafusion::{
     catalog::{CatalogProvider, SchemaProvider, information_schema::INFORMATION_SCHEMA_TABLES},
@@ -76,7 +76,7 @@ impl Scope {
     /// Whether an unqualified name in a query means a table of `pg_catalog`.
     pub(super) fn means_pg_catalog(&self, state: &ClusterState, table: &str) -> bool {
         super::postgres::has_table(table)
-            && (ancho_common::dialect::SqlDialect::parsing().is_postgresql()
+            && (ancho_core::dialect::SqlDialect::parsing().is_postgresql()
                 || !self.searched().any(|schema| contains(state, schema, table)))
     }
 
@@ -93,7 +93,6 @@ impl Scope {
         named.chain(default)
     }
 
-    #[doc(hidden)]
     pub fn searched(&self) -> impl Iterator<Item = &str> {
         self.temporary.as_deref().into_iter().chain(self.path())
     }

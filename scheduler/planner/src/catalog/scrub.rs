@@ -1,7 +1,7 @@
 //! `system.scrubs` and `system.scrub_findings`. Only the executors know their rows, so a scan gets them from its session.
 use std::{fmt, sync::Arc};
 
-use ancho_common::scrub::{Finding, ScrubStatus};
+use ancho_core::scrub::{Finding, ScrubStatus};
 use arrow::array::RecordBatch;
 use datafusion::{datasource::TableProvider, error::Result};
 use futures::future::BoxFuture;

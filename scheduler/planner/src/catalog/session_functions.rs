@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     tree::{PlanTree, Tree},
 };
@@ -103,7 +103,6 @@ pub(super) fn keyed_value(expr: &Expr, settings: &BTreeSet<String>) -> Option<Sc
 }
 
 /// The settings that a plan reads by constant names, in lower case.
-#[doc(hidden)]
 #[must_use]
 pub fn settings_read(plan: &LogicalPlan) -> BTreeSet<String> {
     let mut names = BTreeSet::new();

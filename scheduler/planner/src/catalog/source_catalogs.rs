@@ -1,9 +1,9 @@
 //! `system.catalogs`: the tables of each entry of the spec's `catalogs`.
-use ancho_common::redact::urls_in;
 use ancho_control::state::{
     Access, ClusterState, TableName,
     source_catalogs::{SourceCatalog, TableStatus},
 };
+use ancho_core::redact::urls_in;
 
 use super::{
     arrays::{Columns, numbers, optional_texts},

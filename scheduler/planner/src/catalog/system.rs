@@ -4,12 +4,12 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use ancho_common::{partition::Partitioner, redact::urls_in, spec::settings::keeps_repeats};
 use ancho_control::{
     placement::zones,
     sessions,
     state::{Access, ClusterState, Executor, Liveness, Partition, Privilege, TableName, Written},
 };
+use ancho_core::{partition::Partitioner, redact::urls_in, spec::settings::keeps_repeats};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
     datasource::{MemTable, TableProvider},
@@ -24,12 +24,10 @@ use super::{
     loads::{LoadStatus, RunningLoads},
     queries, reorders, scrub, workload_classes,
 };
-pub use crate::compat::system::table;
 
 pub(super) const LOADS: &str = "loads";
 
 /// Names of all tables.
-#[doc(hidden)]
 pub fn names() -> impl Iterator<Item = &'static str> {
     static ALL: LazyLock<BTreeSet<&str>> = LazyLock::new(|| {
         NAMES
@@ -127,7 +125,7 @@ fn columns(name: &str, state: &ClusterState, running: &RunningLoads, access: &Ac
 
 fn executors(state: &ClusterState) -> Columns {
     let all: Vec<_> = state.executors.values().collect();
-    let held = |id: &ancho_common::ids::ExecutorId, f: &dyn Fn(&ancho_control::state::Partition) -> u64| -> u64 {
+    let held = |id: &ancho_core::ids::ExecutorId, f: &dyn Fn(&ancho_control::state::Partition) -> u64| -> u64 {
         let partitions = state.tables.values().filter(|t| !t.is_former_layout()).flat_map(|t| t.partitions.values());
         partitions.filter(|p| p.owners.contains(id)).map(f).sum()
     };

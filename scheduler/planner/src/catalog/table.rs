@@ -1,22 +1,22 @@
 //! A table of the replicated state, as the query engine sees it.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ColumnSummary, Partition, Table, lookup::still_loading};
+use ancho_core::{
     alter::uncommitted,
     error::Error,
     ids::PartitionId,
-    json_paths::PathColumn,
     partition::{PartitionKey, Partitioner, key},
-    plan::{
-        parameters::revealed,
-        row_ids,
-        scan::{CayenneScanExec, PlacedPartition, ScanSource, estimated_width},
-        stable_scan::StableScanExec,
-    },
+    row_ids,
     table_options::aggregates::{MAINTAINED_AGGREGATES, parse_views},
 };
-use ancho_control::state::{ColumnSummary, Partition, Table, lookup::still_loading};
+use ancho_exec::plan::{
+    parameters::revealed,
+    scan::{CayenneScanExec, PlacedPartition, ScanSource, estimated_width},
+    stable_scan::StableScanExec,
+};
 use ancho_macros::async_trait;
+use ancho_types::json_paths::PathColumn;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::{
     catalog::Session,
@@ -70,7 +70,7 @@ impl AnchoTable {
 
     /// The same without a column that is still being filled.
     pub(crate) fn for_clients(table: Arc<Table>) -> Self {
-        Self { shown: ancho_common::alter::visible(&table.schema.0), ..Self::new(table) }
+        Self { shown: ancho_core::alter::visible(&table.schema.0), ..Self::new(table) }
     }
 
     /// The same, its rows named in columns behind those of the table.
@@ -80,7 +80,7 @@ impl AnchoTable {
         Self { schema: uncommitted::marked_like(Arc::clone(&shown), &table.schema.0), shown, ..Self::new(table) }
     }
 
-    /// The same with one more [path column](ancho_common::json_paths), and its position.
+    /// The same with one more [path column](ancho_types::json_paths), and its position.
     pub(crate) fn with_path(&self, path: Field) -> (Self, usize) {
         let (position, mut fields) = (row_ids::own_columns(&self.schema), self.schema.fields().to_vec());
         fields.insert(position, Arc::new(path));
@@ -130,7 +130,7 @@ impl AnchoTable {
         (session, topology): (&dyn Session, &Topology),
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
-    ) -> ancho_common::error::Result<ScanSource> {
+    ) -> ancho_core::error::Result<ScanSource> {
         // A plan with parameters is reused only for values that leave the same `partitions`.
         let filters: Vec<Expr> = filters.iter().map(|filter| revealed(filter).into_owned()).collect();
         let filters = filters.as_slice();
@@ -204,7 +204,7 @@ pub(super) fn matching_partitions<'a>(
     table: &'a Table,
     partitioner: &Partitioner,
     filters: &[Expr],
-) -> ancho_common::error::Result<Vec<&'a Partition>> {
+) -> ancho_core::error::Result<Vec<&'a Partition>> {
     let count = table.partitions.len();
     let fixed = if count > FEW_PARTITIONS { partitioner.fixed_keys(filters, count) } else { None };
     let mut candidates: Vec<&Partition> = match fixed {
@@ -248,7 +248,7 @@ pub(crate) fn may_be_infinite(table: &Table, column: usize) -> bool {
     };
     [&summary.min, &summary.max].into_iter().any(|bound| match bound.as_deref() {
         None => table.rows() > 0 && summary.nulls != Some(table.rows()),
-        known => ancho_common::calendar::infinity::is_bound(known, field.data_type()),
+        known => ancho_core::calendar::infinity::is_bound(known, field.data_type()),
     })
 }
 
@@ -324,7 +324,7 @@ impl AnchoTable {
         session: &dyn Session,
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
-    ) -> ancho_common::error::Result<Option<Arc<dyn TableProvider>>> {
+    ) -> ancho_core::error::Result<Option<Arc<dyn TableProvider>>> {
         let Some(past) = session.config().get_extension::<PastTables>() else { return Ok(None) };
         let Some(newest) = past.newest() else { return Ok(None) };
         let Some(topology) = session.config().get_extension::<Topology>() else { return Ok(None) };

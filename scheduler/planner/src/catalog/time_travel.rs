@@ -1,16 +1,16 @@
 //! Tables as they were: the table functions behind `FOR VERSION`, `FOR TIMESTAMP` and `FOR SNAPSHOT AS OF`.
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, TableName, undo::Point};
+use ancho_core::{
     alter::visible,
     clock::now_ms,
     dialect::folded,
     error::{Error, ErrorKind, Result},
     ids::TableId,
-    plan::{host::VERSION_RETENTION, snapshot_scan::SnapshotSource},
     walk::Walk,
 };
-use ancho_control::state::{ClusterState, Table, TableName, undo::Point};
+use ancho_exec::plan::{host::VERSION_RETENTION, snapshot_scan::SnapshotSource};
 use ancho_sql::{
     parse::as_of::{AT_SNAPSHOT, AT_TIME, AT_VERSION, FUNCTIONS},
     passes,
@@ -65,7 +65,6 @@ impl TimeTravel {
     ///
     /// # Errors
     /// `Invalid` if it is no version, or no time.
-    #[doc(hidden)]
     pub fn moment(self, session: &dyn Session, argument: &Expr) -> Result<Moment> {
         Ok(Moment::Point(match self {
             Self::Version => Point::Version(whole_number(argument)?),
@@ -91,7 +90,6 @@ impl TableFunctionImpl for AtSnapshot {
 }
 
 /// What to go back to.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Moment {
     /// A version or a time.
@@ -117,7 +115,6 @@ pub(super) async fn plan(session: &SessionState, statement: Statement, is_for_cl
 ///
 /// # Errors
 /// `NotFound` if it is not kept; `PermissionDenied`; those of the store.
-#[doc(hidden)]
 pub async fn open(session: &SessionState, name: &TableName, moment: &Moment) -> Result<Past> {
     Guard::check_whole(session, name)?;
     loop {

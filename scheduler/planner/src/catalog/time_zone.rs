@@ -4,13 +4,13 @@
 //! relabels the columns that it reads, and every function then computes in that zone, on executors too.
 use std::{borrow::Cow, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     expressions::{columns_of, try_changed},
     tree::PlanTree,
-    workarounds::time::zones,
 };
 use ancho_macros::async_trait;
+use ancho_semantics::dialect::time::zones;
 use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use datafusion::{
     catalog::Session,

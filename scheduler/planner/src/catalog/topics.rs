@@ -1,9 +1,9 @@
 //! `system.topics`: how far each `kafka:` dataset has read the partitions of its topic.
-use ancho_common::{
+use ancho_control::state::{Access, ClusterState, Table};
+use ancho_core::{
     clock::now_ms,
     source::remote::kafka::position::{Progress, TopicPosition},
 };
-use ancho_control::state::{Access, ClusterState, Table};
 
 use super::{
     arrays::{Columns, numbers, optional_texts, texts},

@@ -1,6 +1,6 @@
 //! `system.users` and `system.api_keys`. They show no hash.
-use ancho_common::identity::{ADMIN, Role};
 use ancho_control::state::{ApiKey, ClusterState};
+use ancho_core::identity::{ADMIN, Role};
 
 use super::arrays::{Columns, flags, optional_texts, optional_times, texts};
 

@@ -11,12 +11,12 @@ use std::{
     },
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, TableName, View};
+use ancho_core::{
     dialect::SqlDialect,
     error::{Condition, Error, Refinement, Result},
     limits::{too_complex, watch},
 };
-use ancho_control::state::{ClusterState, TableName, View};
 use ancho_macros::async_trait;
 use ancho_sql::{
     ast::{clauses, duplicate_columns},
@@ -254,7 +254,6 @@ pub(crate) async fn reserve_stack() {
 }
 
 /// The plan with exactly the columns that the view was created with.
-#[doc(hidden)]
 pub fn with_columns(plan: LogicalPlan, view: &View) -> Result<LogicalPlan> {
     let (schema, wanted) = (Arc::clone(plan.schema()), view.columns.0.fields());
     let shown = duplicate_columns::shown(schema.as_arrow());

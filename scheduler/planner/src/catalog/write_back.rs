@@ -1,6 +1,6 @@
 //! `system.write_back` and `system.rejected_writes`: the writes that wait for their sources, and what holds them up.
-use ancho_common::spec::Writes;
 use ancho_control::state::{Access, ClusterState, DeliveryReport, Table};
+use ancho_core::spec::Writes;
 
 use super::{
     arrays::{Columns, numbers, optional_texts, texts},

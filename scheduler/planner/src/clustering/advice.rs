@@ -1,10 +1,9 @@
 //! Which columns a table should be clustered by, given how it is filtered.
 use std::cmp::Reverse;
 
-use ancho_common::{
-    plan::layout_calls::Reorder, sql_text::quoted_identifier, storable::is_cluster_type, table_options::TableOptions,
-};
 use ancho_control::state::Table;
+use ancho_core::{sql_text::quoted_identifier, storable::is_cluster_type, table_options::TableOptions};
+use ancho_exec::plan::layout_calls::Reorder;
 
 use super::counts::TableCounts;
 

@@ -1,10 +1,8 @@
 //! How often the scans of each table filtered selectively on each column.
 use std::collections::{BTreeMap, HashMap};
 
-use ancho_common::{
-    ids::TableId,
-    plan::{layout_calls::ScanCount, scan::ScanSource},
-};
+use ancho_core::ids::TableId;
+use ancho_exec::plan::{layout_calls::ScanCount, scan::ScanSource};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -95,7 +93,6 @@ impl FilterCounts {
     }
 
     /// The scans since the last call.
-    #[doc(hidden)]
     #[must_use]
     pub fn take_unreported(&self) -> Vec<ScanCount> {
         let unreported = std::mem::take(&mut self.0.lock().unreported);

@@ -1,12 +1,10 @@
 //! The columns on which a scan could skip most rows if the table were clustered by them.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    plan::scan::CayenneScanExec,
-    table_options::{INDEXES, TableOptions},
-    workarounds::floats,
-};
 use ancho_control::state::Table;
+use ancho_core::table_options::{INDEXES, TableOptions};
+use ancho_exec::plan::scan::CayenneScanExec;
+use ancho_semantics::dialect::floats;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::{
     common::{ColumnStatistics, ScalarValue},

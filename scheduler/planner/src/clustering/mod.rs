@@ -9,9 +9,9 @@ mod filters;
 
 use std::{rc::Rc, sync::Arc};
 
-use ancho_common::json_paths::is_path;
-use ancho_common::plan::scan::CayenneScanExec;
 use ancho_control::state::{ClusterState, Table};
+use ancho_exec::plan::scan::CayenneScanExec;
+use ancho_types::json_paths::is_path;
 use datafusion::{
     physical_expr::{PhysicalExpr, expressions::Column},
     physical_plan::{ExecutionPlan, joins::HashJoinExec, sorts::sort::SortExec},

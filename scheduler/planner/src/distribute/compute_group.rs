@@ -1,11 +1,12 @@
 //! The compute group that a query runs on, in place of the owners of its partitions.
 use std::collections::BTreeSet;
 
-use ancho_common::{error::Error, plan::session::plan_key};
 use ancho_control::{
     placement::compute_groups::members,
     state::{ClusterState, Executor},
 };
+use ancho_core::error::Error;
+use ancho_exec::plan::session::plan_key;
 use datafusion::prelude::SessionConfig;
 
 /// In the session of such a query.

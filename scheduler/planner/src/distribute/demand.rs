@@ -1,8 +1,8 @@
 //! Owners are told which partitions queries wait for, so that they restore these first.
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::plan::channels::Channels;
 use ancho_control::state::{ClusterState, Partition};
+use ancho_exec::plan::channels::Channels;
 use ancho_proto::v1::{DemandRequest, executor_client::ExecutorClient};
 
 /// Nobody waits for the answer: the query's next attempt says it again.

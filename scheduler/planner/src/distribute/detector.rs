@@ -1,8 +1,8 @@
 //! Decides from probes which executors are silent, or cut off from each other. No I/O, no clock.
 use std::collections::BTreeMap;
 
-use ancho_common::{ids::ExecutorId, probe::SILENT_TICKS};
 use ancho_control::placement::failover::{Cause, Suspicion};
+use ancho_core::{ids::ExecutorId, probe::SILENT_TICKS};
 
 /// Ticks without an answer from which an executor seems to be going silent.
 const LATE_TICKS: u32 = SILENT_TICKS / 2;

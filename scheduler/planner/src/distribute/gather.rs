@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::tree::{PlanTree, Tree};
+use ancho_core::tree::{PlanTree, Tree};
 use ancho_semantics::functions::vectorized::frames::loses_clause;
 use datafusion::{
     common::{Statistics, tree_node::TreeNodeRecursion},
@@ -23,7 +23,6 @@ use datafusion::{
 };
 
 use super::topology::Topology;
-pub use crate::compat::gather::check;
 use crate::refusal::{PlanError, PlanResult, Replan};
 
 /// Refuses to distribute a finished logical plan that would come out wrong, so that it is planned again in one piece.

@@ -9,15 +9,12 @@
 //! compute group's query run on its members, and no others on a member of any group.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    error::Error,
-    ids::PartitionId,
-    plan::{
-        bucket_route::BucketRoute,
-        scan::{CayenneScanExec, ScanSource},
-        split_scan::as_leaf,
-        stable_scan::small_table::SmallTableExec,
-    },
+use ancho_core::{error::Error, ids::PartitionId};
+use ancho_exec::plan::{
+    bucket_route::BucketRoute,
+    scan::{CayenneScanExec, ScanSource},
+    split_scan::as_leaf,
+    stable_scan::small_table::SmallTableExec,
 };
 use arrow::datatypes::DataType;
 use datafusion::{

@@ -4,11 +4,8 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use ancho_common::{
-    error::Error,
-    plan::{scan::CayenneScanExec, split_scan::as_leaf},
-    tree::Tree,
-};
+use ancho_core::{error::Error, tree::Tree};
+use ancho_exec::plan::{scan::CayenneScanExec, split_scan::as_leaf};
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
     error::{DataFusionError, Result},
@@ -21,7 +18,6 @@ use datafusion_distributed::{
 };
 use url::Url;
 
-pub use crate::compat::handlers::{scale_up_files, scale_up_snapshot, scale_up_source, scale_up_stable};
 use crate::refusal::{PlanError, Replan};
 
 /// A scan wants one task for each slot; a split scan as many as it can keep busy.
@@ -34,7 +30,7 @@ pub fn desired_task_count(event: DesiredTaskCountEvent<'_>) -> Option<Result<Des
     Some(slots_of(scan).map(|slots| DesiredTaskCountEventResponse::desired(slots.len())))
 }
 
-fn slots_of(scan: &CayenneScanExec) -> Result<&Arc<[ancho_common::plan::scan::Slot]>> {
+fn slots_of(scan: &CayenneScanExec) -> Result<&Arc<[ancho_exec::plan::scan::Slot]>> {
     scan.slots().ok_or_else(|| {
         DataFusionError::from(Error::internal(format!("the scan of table {} has no slot list", scan.source().table)))
     })

@@ -1,13 +1,13 @@
 //! Checked partition expressions by table: checking them takes longer than planning a small query.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     error::Result,
     ids::TableId,
     partition::{Partitioner, spec::Kind},
-    plan::scan::BucketLayout,
 };
-use ancho_control::state::Table;
+use ancho_exec::plan::scan::BucketLayout;
 use parking_lot::Mutex;
 
 /// Tables kept; beyond, all are checked anew.

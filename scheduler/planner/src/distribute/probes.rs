@@ -6,14 +6,14 @@ use std::{
     time::Instant,
 };
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     error::{Error, Result},
     ids::ExecutorId,
     node_calls::{self, decode, encode},
-    plan::channels::Channels,
     probe::{TICK, UNREACHABLE_CALL, ping, tick},
 };
-use ancho_control::state::ClusterState;
+use ancho_exec::plan::channels::Channels;
 use futures::{
     StreamExt,
     future::{join, join_all},

@@ -7,10 +7,8 @@
 //! from the distributed plan afterwards.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
-    plan::scan::{CayenneScanExec, Slot},
-    tree::Tree,
-};
+use ancho_core::tree::Tree;
+use ancho_exec::plan::scan::{CayenneScanExec, Slot};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     config::ConfigOptions,

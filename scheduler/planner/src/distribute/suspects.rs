@@ -8,16 +8,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
-    error::{Error, ErrorKind},
-    probe::TICK,
-};
 use ancho_control::{
     placement::{
         failover::{Cause, Suspicion},
         readers::ReadPreference,
     },
     state::{ClusterState, Executor, Liveness},
+};
+use ancho_core::{
+    error::{Error, ErrorKind},
+    probe::TICK,
 };
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -67,14 +67,12 @@ impl Suspects {
     }
 
     /// The URLs of those that are not merely slow.
-    #[doc(hidden)]
     #[must_use]
     pub fn unreachable(&self) -> BTreeSet<String> {
         self.all_problems().into_iter().filter(|(_, problem)| !problem.slow).map(|(url, _)| url).collect()
     }
 
     /// The executors whose replicas should be dropped.
-    #[doc(hidden)]
     #[must_use]
     pub fn suspicions(&self) -> watch::Receiver<Vec<Suspicion>> {
         self.suspicions.subscribe()
@@ -88,7 +86,6 @@ impl Suspects {
     }
 
     /// Completes when `look` finds, in the newest state and the suspects, a reason for a statement to stop waiting.
-    #[doc(hidden)]
     pub async fn until<T>(&self, mut look: impl FnMut(&ClusterState, &[&Executor]) -> Option<T>) -> T {
         let Some(states) = self.states.get() else { return std::future::pending().await };
         let started = Instant::now();

@@ -1,16 +1,6 @@
 //! The one view of the cluster that a query plans on: committed versions and owners, taken once.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    error::Result,
-    ids::{PartitionId, WriteId},
-    plan::{
-        channels::Channels,
-        host::ScanPartition,
-        scan::{PlacedPartition, Slot},
-        session::plan_key,
-    },
-};
 use ancho_control::{
     placement::{
         compute_groups::GroupReaders,
@@ -18,6 +8,16 @@ use ancho_control::{
     },
     sessions::unserved,
     state::{ClusterState, Executor, Partition, Table},
+};
+use ancho_core::{
+    error::Result,
+    ids::{PartitionId, WriteId},
+};
+use ancho_exec::plan::{
+    channels::Channels,
+    host::ScanPartition,
+    scan::{PlacedPartition, Slot},
+    session::plan_key,
 };
 
 use super::{

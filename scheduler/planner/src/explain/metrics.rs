@@ -4,7 +4,7 @@
 //! counted what it gave, and what only hands rows on gives what its input has given.
 use std::{fmt, sync::Arc};
 
-use ancho_common::{operators::implementation, plan::pace::PacedExec};
+use ancho_exec::{operators::implementation, plan::pace::PacedExec};
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
     error::{DataFusionError, Result},

@@ -2,7 +2,6 @@
 mod estimates;
 mod metrics;
 mod names;
-#[doc(hidden)]
 pub mod nodes;
 
 use std::{
@@ -10,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::{
     array::{ArrayRef, RecordBatch, StringArray},
     datatypes::{DataType, Field, Schema, SchemaRef},

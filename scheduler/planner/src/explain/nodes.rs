@@ -1,5 +1,5 @@
 //! The optimized plan as a tree of nodes with estimates, for the formats of `EXPLAIN` that PostgreSQL's clients read.
-use ancho_common::plan::scan::estimated_width;
+use ancho_exec::plan::scan::estimated_width;
 use datafusion::logical_expr::LogicalPlan;
 
 use super::names::unmarked;

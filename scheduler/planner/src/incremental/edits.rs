@@ -1,7 +1,8 @@
 //! Which stored rows of a view go, and which rows come. Rows are compared by their bytes, so `-0` is not `0`.
 use std::sync::Arc;
 
-use ancho_common::{plan::changes::WriteForm, row_ids};
+use ancho_core::row_ids;
+use ancho_exec::plan::changes::WriteForm;
 use arrow::{
     array::{ArrayRef, BooleanArray, RecordBatch, UInt32Array, new_null_array},
     compute::{CastOptions, cast_with_options, filter_record_batch, not, take_record_batch},

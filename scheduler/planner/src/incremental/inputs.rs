@@ -3,8 +3,8 @@
 //! A dataset with a retention period also changes with the time, since its queries do not see expired rows.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{ids::TableId, tree::PlanTree};
 use ancho_control::state::Table;
+use ancho_core::{ids::TableId, tree::PlanTree};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult},
     datasource::provider_as_source,

@@ -20,13 +20,13 @@ mod weighted;
 
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{InputIndex, Table};
+use ancho_core::{
     alter::VIEW_HASH,
     error::Error,
     release::Release,
     tree::{PlanTree, Tree},
 };
-use ancho_control::state::{InputIndex, Table};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema};
 use datafusion::{
     common::{

@@ -4,7 +4,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use ancho_common::{
+use ancho_core::{
     alter::{VIEW_HASH, VIEW_STATE},
     tree::Tree,
 };

@@ -1,7 +1,7 @@
 //! The rows of a plan that have one of some keys, by semi joins as near to the scans as possible.
 use std::sync::Arc;
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use arrow::{
     array::{Array, RecordBatch},
     datatypes::{DataType, Field, Schema},

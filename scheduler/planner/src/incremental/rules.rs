@@ -1,7 +1,7 @@
 //! The change of each kind of node, made from the changes of its inputs. All plans are optimized ones.
 use std::sync::Arc;
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use ancho_semantics::functions::view_state::is_hashed;
 use datafusion::{
     common::{JoinType, internal_err},

@@ -3,12 +3,12 @@
 //! Keys and the view's own change are collected here, so that each query is planned with their exact number.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     alter::VIEW_HASH,
     error::{Error, ErrorKind, Result},
-    plan::{fitting::Fitting, profile::Profile},
 };
-use ancho_control::state::Table;
+use ancho_exec::plan::{fitting::Fitting, profile::Profile};
 use arrow::{
     array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch},
     compute::{concat_batches, filter_record_batch},

@@ -1,5 +1,5 @@
 //! Which queries have a change. A refusal is an `Unsupported` whose message is the reason for a full refresh.
-use ancho_common::{
+use ancho_core::{
     error::Error,
     spec::settings::keeps_repeats,
     tree::{PlanTree, Tree},

@@ -4,7 +4,7 @@
 //! computed again, and so may depend on ties and on the rounding of sums.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::alter::VIEW_STATE;
+use ancho_core::alter::VIEW_STATE;
 use ancho_semantics::functions::view_state::is_hashed;
 use arrow::datatypes::DataType;
 use datafusion::{

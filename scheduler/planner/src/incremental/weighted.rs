@@ -3,7 +3,7 @@
 //! A view stores each such *state* in a hidden column, and computes the aggregates of its query from them.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::alter::VIEW_STATE;
+use ancho_core::alter::VIEW_STATE;
 use ancho_semantics::functions::view_state::{average, is_hashed};
 use ancho_sql::logical::result_types;
 use arrow::datatypes::{DECIMAL256_MAX_PRECISION, DataType};

@@ -1,13 +1,9 @@
 //! An aggregate that a maintained one answers: what the owners are asked, and how their states are merged.
 use std::sync::{Arc, LazyLock};
 
-use ancho_common::{
-    error::Result,
-    ids::TableId,
-    plan::{aggregate_scan::AggregateScan, scan::CayenneScanExec},
-    table_options::aggregates::MAINTAINED_AGGREGATES,
-};
 use ancho_control::state::Table;
+use ancho_core::{error::Result, ids::TableId, table_options::aggregates::MAINTAINED_AGGREGATES};
+use ancho_exec::plan::{aggregate_scan::AggregateScan, scan::CayenneScanExec};
 use arrow::{array::RecordBatch, compute::concat_batches, datatypes::SchemaRef};
 use datafusion::{
     datasource::memory::MemorySourceConfig,

@@ -1,13 +1,13 @@
 //! The rows that an `UPDATE` or `DELETE` changes, as a look-up by primary key that also returns row IDs.
 use std::{ops::Range, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{Partition, Table};
+use ancho_core::{
     dialect::Declared,
     lookup::{MAX_KEYS, MAX_ROW_IDS},
     text_types::TextType,
     tree::Tree,
 };
-use ancho_control::state::{Partition, Table};
 use arrow::{
     array::ArrayRef,
     datatypes::{DataType, Field, Schema},
@@ -83,7 +83,7 @@ impl ChangePlan {
         let scan = scan.filter(KeyedScan::is_unique)?;
         let listed = Listed::of(listed, &scan, &steps)?;
         // The rows of an update pass through the scheduler with all their columns.
-        let is_update = projection.expr.len() > ancho_common::row_ids::COLUMNS;
+        let is_update = projection.expr.len() > ancho_core::row_ids::COLUMNS;
         let max_keys = if is_update { MAX_KEYS } else { MAX_ROW_IDS };
         Some(Self { scan, steps, checks_values, uuids, assigned, listed, max_keys })
     }

@@ -1,14 +1,14 @@
 //! The keys that a filter fixes, and the partitions that may hold them.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{Partition, Table};
+use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     lookup::{MAX_KEYS, Shape},
     partition::{PartitionKey, Partitioner},
     spec::settings::{indexes, keeps_repeats},
 };
-use ancho_control::state::{Partition, Table};
 use arrow::{
     array::{ArrayRef, NullArray, RecordBatch},
     datatypes::{DataType, Field, Schema, SchemaRef},

@@ -18,8 +18,9 @@ mod steps;
 
 use std::{ops::Range, sync::Arc};
 
-use ancho_common::{lookup::MAX_KEYS, workarounds::floats::canonicalize_keys};
 use ancho_control::state::{Partition, Table};
+use ancho_core::lookup::MAX_KEYS;
+use ancho_semantics::dialect::floats::canonicalize_keys;
 use arrow::{array::ArrayRef, datatypes::Schema};
 use datafusion::{
     common::ScalarValue,
@@ -27,7 +28,6 @@ use datafusion::{
     logical_expr::{LogicalPlan, TableScan, utils::conjunction},
 };
 
-#[doc(hidden)]
 pub use self::change::{ChangePlan, ChangedKeys};
 use self::list::{Listed, count_keys};
 pub use self::{
@@ -130,7 +130,6 @@ impl LookupPlan {
     }
 
     /// The same plan, in which these parameters stand for one item of a list. `None` unless they only fix its keys.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_list(self, listed: Range<usize>) -> Option<Self> {
         if listed.is_empty() {
@@ -142,7 +141,6 @@ impl LookupPlan {
 
     /// As [`accepts`](Self::accepts), and false for too many keys. `items` has all values of each listed parameter, none
     /// of them NULL.
-    #[doc(hidden)]
     #[must_use]
     pub fn accepts_list(&self, values: &[ScalarValue], items: &[Vec<ScalarValue>]) -> bool {
         self.scan.as_ref().is_none_or(|scan| count_keys(scan, items) <= MAX_KEYS)
@@ -150,7 +148,6 @@ impl LookupPlan {
     }
 
     /// As [`KeyedScan::split`], for the keys of all items.
-    #[doc(hidden)]
     #[must_use]
     pub fn split<'a>(
         &self,

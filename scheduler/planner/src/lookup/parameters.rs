@@ -1,8 +1,6 @@
 //! Where a parameter means the same as a literal of its type, whatever its value.
-use ancho_common::{
-    functions::uuids,
-    tree::{PlanTree, Tree},
-};
+use ancho_core::tree::{PlanTree, Tree};
+use ancho_semantics::functions::uuids;
 use arrow::datatypes::Schema;
 use datafusion::{
     common::{

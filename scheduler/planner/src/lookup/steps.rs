@@ -1,7 +1,7 @@
 //! Filters, projections, sorts and limits over one batch, without operators or a session.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{partition::key::is_key_type, tree::Tree};
+use ancho_core::{partition::key::is_key_type, tree::Tree};
 use arrow::{
     array::{ArrayRef, RecordBatch, RecordBatchOptions},
     compute::{SortColumn, SortOptions, filter_record_batch, lexsort_to_indices, take_record_batch},

@@ -1,7 +1,7 @@
 //! Makes the searched input of an `ASOF JOIN` its build side, where DataFusion has chosen by size.
 use std::sync::Arc;
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use ancho_semantics::asof::{is_marked, searches_left};
 use datafusion::{
     common::{

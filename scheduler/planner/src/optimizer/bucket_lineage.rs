@@ -1,11 +1,9 @@
 //! Follows a column down to the scan whose bucket column it holds, which tells on which executor each row is.
 use std::sync::Arc;
 
-use ancho_common::{
-    key_filter::keeps_keys,
-    plan::{group_top_n::GroupTopNExec, scan::CayenneScanExec},
-    workarounds::barrier::BarrierExec,
-};
+use ancho_exec::plan::{group_top_n::GroupTopNExec, scan::CayenneScanExec};
+use ancho_semantics::workarounds::barrier::BarrierExec;
+use ancho_types::key_filter::keeps_keys;
 use datafusion::{
     common::{JoinSide, JoinType},
     physical_expr::{

@@ -3,7 +3,7 @@
 //! A bucket is `hash mod count`, so the buckets of a count are unions of those of any multiple of it.
 use std::collections::BTreeMap;
 
-use ancho_common::plan::scan::{ScanSource, Slot};
+use ancho_exec::plan::scan::{ScanSource, Slot};
 
 #[derive(Debug, Clone)]
 pub(super) struct BucketOwners {

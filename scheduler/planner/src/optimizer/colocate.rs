@@ -13,7 +13,9 @@
 //! belongs together or nothing.
 use std::sync::Arc;
 
-use ancho_common::{plan::scan::CayenneScanExec, tree::Tree, workarounds::barrier::BarrierExec};
+use ancho_core::tree::Tree;
+use ancho_exec::plan::scan::CayenneScanExec;
+use ancho_semantics::workarounds::barrier::BarrierExec;
 use datafusion::{
     common::{
         JoinSide,

@@ -3,7 +3,6 @@ use datafusion::{error::Result, execution::SessionState, logical_expr::LogicalPl
 use datafusion_distributed::DistributedConfig;
 
 use super::{cost::size::Cluster, hints::is_enabled, join_selection, reduce::exchanges::Exchanges, rules};
-pub use crate::compat::rules::rule_names;
 use crate::{distribute::topology::Topology, statistics::Estimator};
 
 /// Most joins of a plan that is costed. Estimating all of them takes quadratic time.

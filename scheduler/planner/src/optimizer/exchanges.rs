@@ -4,15 +4,13 @@
 //! only a few: a shuffle then finds a row's task first and its stream there, and a gather merges in each producer.
 use std::sync::Arc;
 
-use ancho_common::{
-    plan::{
-        bucket_route::in_two_steps,
-        exchange::{ReceiveExec, SendExec, Sending, can_pack},
-        pace::PacedExec,
-        pacing::with_turns,
-    },
-    workarounds::barrier::BarrierExec,
+use ancho_exec::plan::{
+    bucket_route::in_two_steps,
+    exchange::{ReceiveExec, SendExec, Sending, can_pack},
+    pace::PacedExec,
+    pacing::with_turns,
 };
+use ancho_semantics::workarounds::barrier::BarrierExec;
 use datafusion::{
     error::Result,
     physical_expr::{Partitioning, expressions::lit},

@@ -2,8 +2,8 @@
 //! `DISTINCT ON`. That keeps one row for each group before the shuffle and after it, spills, and needs no sort.
 use std::sync::Arc;
 
-use ancho_common::{tree::Tree, workarounds::logical::unaliased};
-use ancho_semantics::functions::vectorized::first_row;
+use ancho_core::tree::Tree;
+use ancho_semantics::{functions::vectorized::first_row, workarounds::logical::unaliased};
 use datafusion::{
     common::{
         ScalarValue,

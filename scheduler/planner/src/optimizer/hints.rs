@@ -1,18 +1,17 @@
 //! `/*+ disable_rules(name, …) */` before a statement plans it without some optimizer rules, or without `all` optional ones.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
-    operators::Switches,
     sql_text::{Scanner, skip_comments},
 };
+use ancho_exec::operators::Switches;
 use datafusion::execution::{SessionState, SessionStateBuilder};
 
 use super::rules;
 
 /// The switches of the plan cache, which is above the optimizer.
 pub(crate) const REUSE_PHYSICAL_PLANS: &str = "ancho_reuse_physical_plans";
-#[doc(hidden)]
 pub const GENERIC_PLANS: &str = "ancho_generic_plans";
 
 /// Whether the session's statement has left the optional rule of this name on.

@@ -1,8 +1,8 @@
-//! The rule `ancho_spread_hot_keys`: [salts](ancho_common::plan::salt) a shuffled join in which a few keys, or NULL, have
+//! The rule `ancho_spread_hot_keys`: [salts](ancho_exec::plan::salt) a shuffled join in which a few keys, or NULL, have
 //! so many rows that their task would do most of the work. [`super::join_selection`] applies it.
 use std::sync::Arc;
 
-use ancho_common::plan::salt::{SaltExec, Salting};
+use ancho_exec::plan::salt::{SaltExec, Salting};
 use datafusion::{
     common::{JoinType, NullEquality},
     error::Result,
@@ -136,7 +136,7 @@ fn column(plan: &Plan, index: usize) -> Arc<dyn PhysicalExpr> {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::plan::salt::encode_keys;
+    use ancho_exec::plan::salt::encode_keys;
     use arrow::{
         array::{ArrayRef, Int64Array, RecordBatch},
         util::pretty::pretty_format_batches,

@@ -1,7 +1,7 @@
 //! Decides between a roll-up and an index on its grouping columns. A roll-up reads all groups, however few it returns.
 use std::collections::BTreeSet;
 
-use ancho_common::{
+use ancho_core::{
     ids::TableId,
     table_options::aggregates::{MAINTAINED_AGGREGATES, parse_views},
 };

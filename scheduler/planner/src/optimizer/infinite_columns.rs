@@ -1,7 +1,7 @@
 //! Tells the analyzer which columns may have infinite dates or timestamps.
 use std::sync::Arc;
 
-use ancho_common::plan::source_scan::provider::SourceProvider;
+use ancho_exec::plan::source_scan::provider::SourceProvider;
 use datafusion::datasource::{MemTable, TableProvider};
 
 use super::shared::table::SharedTable;

@@ -11,7 +11,7 @@
 //! Where [`super::join_selection`] has weighed that by better estimates, its choice stands.
 use std::sync::Arc;
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use datafusion::{
     common::{
         JoinType,

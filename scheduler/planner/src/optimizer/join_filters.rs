@@ -1,14 +1,13 @@
-//! The optional rule for [join filters](ancho_common::plan::join_filters).
+//! The optional rule for [join filters](ancho_exec::plan::join_filters).
 //!
 //! Filters stay within a stage, so they are planned after distribution, which follows all physical rules.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::plan::join_filters::{TableIndex, insert};
 use ancho_control::state::{ClusterState, Table};
+use ancho_exec::plan::join_filters::{TableIndex, insert};
 use datafusion::{error::Result, execution::SessionState, physical_plan::ExecutionPlan};
 
 use super::hints::is_enabled;
-pub use crate::compat::rules::JoinFilters;
 use crate::distribute::{guard, topology::Topology};
 
 pub(crate) const NAME: &str = "ancho_join_filters";

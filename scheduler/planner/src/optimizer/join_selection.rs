@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use ancho_macros::async_trait;
 use datafusion::{
     catalog::Session,

@@ -3,11 +3,8 @@
 //! A variable takes their place. So the condition is still an `IN` list, which rules move and order as they would the whole.
 use std::sync::Arc;
 
-use ancho_common::{
-    functions::uuids,
-    tree::{PlanTree, Tree},
-};
-use ancho_semantics::workarounds::logical::unaliased;
+use ancho_core::tree::{PlanTree, Tree};
+use ancho_semantics::{functions::uuids, workarounds::logical::unaliased};
 use arrow::datatypes::{DataType, Field};
 use datafusion::{
     common::{

@@ -4,15 +4,12 @@
 //! filters are still nodes of their own and no join has pushed one into the scan.
 use std::sync::Arc;
 
-use ancho_common::{
-    measure::Measure,
-    plan::{
-        aggregate_scan::{AggregateScan, Candidate, RollUp},
-        scan::CayenneScanExec,
-    },
-    table_options::aggregates::Function,
-    tree::Tree,
+use ancho_core::{table_options::aggregates::Function, tree::Tree};
+use ancho_exec::plan::{
+    aggregate_scan::{AggregateScan, Candidate, RollUp},
+    scan::CayenneScanExec,
 };
+use ancho_types::measure::Measure;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::{
     common::{

@@ -5,7 +5,7 @@
 //! there, through which no rule moves anything. Columns are followed by name alone, which can only fence too many.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::tree::{PlanTree, Tree};
+use ancho_core::tree::{PlanTree, Tree};
 use ancho_semantics::functions::marker::Marker;
 use ancho_sql::passes::is_barrier;
 use datafusion::{

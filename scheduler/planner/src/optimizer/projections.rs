@@ -6,7 +6,7 @@
 //! Below a filter, a computation could fail on a row that the filter removes, which may be one that a policy hides.
 use std::sync::Arc;
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     config::ConfigOptions,

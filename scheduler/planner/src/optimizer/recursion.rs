@@ -5,7 +5,7 @@
 //! which starts tasks each time.
 use std::sync::Arc;
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use ancho_semantics::asof::is_marked;
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{

@@ -3,14 +3,13 @@
 //! Conditions on keys and expressions of them are evaluated above the scan, so all such queries share one cached view.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
-    expressions::compares,
-    measure::Measure,
-    plan::{aggregate_scan::AggregateScan, scan::CayenneScanExec},
-    tree::Tree,
-    workarounds::floats::is_key_function,
+use ancho_core::{expressions::compares, tree::Tree};
+use ancho_exec::plan::{aggregate_scan::AggregateScan, scan::CayenneScanExec};
+use ancho_semantics::{
+    dialect::floats::is_key_function,
+    workarounds::barrier::{BarrierExec, Hides},
 };
-use ancho_semantics::workarounds::barrier::{BarrierExec, Hides};
+use ancho_types::measure::Measure;
 use arrow::datatypes::{DECIMAL256_MAX_PRECISION, DataType, FieldRef, Schema};
 use datafusion::{
     common::{

@@ -3,7 +3,8 @@
 //! batches to several streams.
 use std::sync::Arc;
 
-use ancho_common::{plan::write::PartitionWriteExec, tree::Tree};
+use ancho_core::tree::Tree;
+use ancho_exec::plan::write::PartitionWriteExec;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult},
     error::Result,

@@ -3,11 +3,11 @@
 //! its own. Without enough buckets, the streams sort their rows and the scheduler only merges them.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     partition::{Partitioner, functions, hash::HASH_VERSION},
-    plan::{changes::WriteForm, write::PartitionWriteExec},
     tree::Tree,
 };
+use ancho_exec::plan::{changes::WriteForm, write::PartitionWriteExec};
 use datafusion::{
     common::{
         internal_err,

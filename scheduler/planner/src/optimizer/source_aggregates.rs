@@ -3,10 +3,8 @@
 //! The database returns counts, extremes and exact totals. Quotients and the checks for overflow stay here.
 use std::sync::Arc;
 
-use ancho_common::{
-    plan::source_scan::provider::{Aggregation, Output, SourceProvider},
-    tree::PlanTree,
-};
+use ancho_core::tree::PlanTree;
+use ancho_exec::plan::source_scan::provider::{Aggregation, Output, SourceProvider};
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::{
     common::{

@@ -4,7 +4,7 @@
 //! each subexpression once as well, but in 64 bits and within the processor's cache.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{expressions::try_changed, tree::Tree};
+use ancho_core::{expressions::try_changed, tree::Tree};
 use ancho_semantics::{
     exact::steps::{Step, limit_of},
     workarounds::logical::unaliased,

@@ -3,12 +3,12 @@
 //! Only that prunes zones, and is evaluated on compressed values.
 use std::ops::Range;
 
-use ancho_common::{
+use ancho_core::{
     calendar::instants::{is_utc, resolution, zone_of},
     table_options::aggregates::MAINTAINED_AGGREGATES,
     tree::{PlanTree, Tree},
-    workarounds::floats::is_key_function,
 };
+use ancho_semantics::dialect::floats::is_key_function;
 use arrow::datatypes::{DataType, Date32Type};
 use datafusion::{
     common::{

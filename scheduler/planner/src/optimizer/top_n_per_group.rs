@@ -4,10 +4,8 @@
 //! changes the results of other functions in the same window node.
 use std::sync::Arc;
 
-use ancho_common::{
-    plan::group_top_n::{GroupTopN, GroupTopNExec},
-    tree::Tree,
-};
+use ancho_core::tree::Tree;
+use ancho_exec::plan::group_top_n::{GroupTopN, GroupTopNExec};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{

@@ -3,7 +3,7 @@
 //! Most rules take time in proportion to the width of each node, and `optimize_projections` runs after them.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::tree::{PlanTree, Tree};
+use ancho_core::tree::{PlanTree, Tree};
 use datafusion::{
     common::{
         DFSchema,

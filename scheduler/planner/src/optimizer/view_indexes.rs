@@ -6,8 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{tree::Tree, workarounds::logical::unaliased};
 use ancho_control::state::{InputIndex, Table};
+use ancho_core::tree::Tree;
+use ancho_semantics::workarounds::logical::unaliased;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;

@@ -1,5 +1,5 @@
 //! Runs the rules that replace windows. They come last, so that all estimates and choices for joins see plain windows.
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use datafusion::{error::Result, execution::SessionState, logical_expr::LogicalPlan};
 
 use super::{first_rows, hints::is_enabled, hot_windows};

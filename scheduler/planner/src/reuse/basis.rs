@@ -4,8 +4,8 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use ancho_common::{ids::TableId, partition::key};
 use ancho_control::state::{AccessVersion, ClusterState, Table, TableName, View, functions::FunctionsVersion};
+use ancho_core::{ids::TableId, partition::key};
 use ancho_semantics::dialect::time::distant::is_distant;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::common::ScalarValue;
@@ -45,7 +45,7 @@ struct Definition {
     schema_version: u64,
     schema: SchemaRef,
     /// A table gains numbered partitions at the same `schema_version`.
-    partition_spec: ancho_common::partition::PartitionSpec,
+    partition_spec: ancho_core::partition::PartitionSpec,
     primary_key: Vec<String>,
     params: BTreeMap<String, String>,
     dataset: Option<String>,

@@ -1,10 +1,8 @@
 //! Puts the table versions and parameter values of one run into a cached plan.
 use std::sync::Arc;
 
-use ancho_common::{
-    plan::parameters::{folded, parameter, position},
-    tree::{PlanTree, Tree},
-};
+use ancho_core::tree::{PlanTree, Tree};
+use ancho_exec::plan::parameters::{folded, parameter, position};
 use datafusion::{
     common::{
         ScalarValue,

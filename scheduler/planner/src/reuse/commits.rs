@@ -1,15 +1,13 @@
 //! What a distributed plan has taken from the rows of its tables, and whether commits have changed that.
 use std::sync::Arc;
 
-use ancho_common::{
-    ids::PartitionId,
-    plan::{
-        host::ScanPartition,
-        scan::{PlacedPartition, ScanSource},
-        template::Versions,
-    },
-};
 use ancho_control::state::Table;
+use ancho_core::ids::PartitionId;
+use ancho_exec::plan::{
+    host::ScanPartition,
+    scan::{PlacedPartition, ScanSource},
+    template::Versions,
+};
 use datafusion::physical_plan::{ExecutionPlan, filter::FilterExec};
 
 /// Most partitions of a table that a run compares. Planning may not have to look at all of them.
@@ -87,7 +85,8 @@ pub(super) fn new_versions(then: &[PlacedPartition], now: &[PlacedPartition]) ->
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::{ids::WriteId, plan::scan::Slot};
+    use ancho_core::ids::WriteId;
+    use ancho_exec::plan::scan::Slot;
 
     use super::*;
 

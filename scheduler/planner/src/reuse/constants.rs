@@ -3,7 +3,7 @@
 //! Each becomes a further parameter of a generic plan, which each run computes.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     calendar::instants::{is_utc, resolution, zone_of},
     tree::{PlanTree, Tree},
 };

@@ -6,18 +6,18 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     ids::{PartitionId, TableId},
     limits::watch::checkpoint,
-    plan::{
-        host::ScanPartition,
-        row_ids,
-        scan::{PlacedPartition, ScanSource},
-        template::{LocalTemplate, Template},
-    },
+    row_ids,
     tree::PlanTree,
 };
-use ancho_control::state::Table;
+use ancho_exec::plan::{
+    host::ScanPartition,
+    scan::{PlacedPartition, ScanSource},
+    template::{LocalTemplate, Template},
+};
 use datafusion::{
     common::tree_node::Transformed,
     datasource::provider_as_source,

@@ -5,13 +5,13 @@
 //!
 //! Uncorrelated scalar subqueries run first, and the rest may be optimized for their values. So each part of such a query is
 //! judged on its own, whenever it is optimized.
-use ancho_common::{
-    plan::parameters::operand,
+use ancho_core::{
     sql_text::is_search_pattern,
     table_options::aggregates::MAINTAINED_AGGREGATES,
     text_types::TextType,
     tree::{PlanTree, Tree},
 };
+use ancho_exec::plan::parameters::operand;
 use arrow::{
     array::{Array, RecordBatch},
     datatypes::{DataType, Field, Schema, SchemaRef},

@@ -1,8 +1,8 @@
 //! Finds out whether a logical plan may outlive its statement, and estimates its size.
 use std::sync::Arc;
 
-use ancho_common::tree::{PlanTree, Tree};
 use ancho_control::state::Table;
+use ancho_core::tree::{PlanTree, Tree};
 use datafusion::{
     catalog::cte_worktable::CteWorkTable,
     common::tree_node::TreeNodeRecursion,

@@ -4,7 +4,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::limits::watch::checkpoint;
+use ancho_core::limits::watch::checkpoint;
 use datafusion::{
     common::{ScalarValue, internal_datafusion_err},
     error::Result,

@@ -15,7 +15,6 @@
 //! * `physical` – when their distributed plans are valid
 //! * `subquery_values` – the values of scalar subqueries that become parameters
 //! * `variants` – the cost-based and distributed plans of a generic one, by its estimates
-#[doc(hidden)]
 pub mod basis;
 pub(crate) mod bind;
 mod commits;
@@ -94,13 +93,11 @@ impl ReusablePlan {
         Some(Self { plan, bytes, reads_clock, named, basis, generic: None, has_large_views, memo, aliases })
     }
 
-    #[doc(hidden)]
     pub fn basis(&self) -> &Arc<Basis> {
         &self.basis
     }
 
     /// The columns of its rows. Its first run goes on from the analysis that this takes.
-    #[doc(hidden)]
     pub fn announced(&self, session: &SessionState) -> Result<SchemaRef> {
         let analyzed = analyze(self.plan.clone(), session)?;
         self.memo.keep_prepared(Prepared::Analyzed(analyzed.clone()));
@@ -109,13 +106,11 @@ impl ReusablePlan {
     }
 
     /// The same plan, which has unbound parameters of these types.
-    #[doc(hidden)]
     pub fn with_parameters(self, types: &SchemaRef, session: &SessionState) -> Self {
         self.generalized(types, session, are_only_compared(&self.plan, types)).unwrap_or(self)
     }
 
     /// The same for parameters that stand for literals. `None` unless one optimized plan serves all their values.
-    #[doc(hidden)]
     pub fn for_literals(&self, types: &SchemaRef, session: &SessionState) -> Option<Self> {
         self.generalized(types, session, false)
     }
@@ -133,26 +128,22 @@ impl ReusablePlan {
     }
 
     /// The types of its parameters, if one optimized plan serves all their values.
-    #[doc(hidden)]
     pub fn parameter_types(&self) -> Option<&SchemaRef> {
         self.generic.as_ref().map(|generic| &generic.types)
     }
 
     /// Such a plan for runs without parameters. The values have its types, and none is NULL.
-    #[doc(hidden)]
     pub fn with_values(&self, values: Vec<ScalarValue>) -> Self {
         Self { memo: self.memo.with_parameters(values), ..self.clone() }
     }
 
     /// Whether it runs with these parameters without being optimized for them.
-    #[doc(hidden)]
     pub fn takes(&self, row: &RecordBatch) -> bool {
         self.generic.as_ref().is_some_and(|generic| generic.takes_types(row) && generic.takes_patterns(row))
     }
 
     /// The plan for just these parameters.
-    #[doc(hidden)]
-    pub async fn bound(&self, row: &RecordBatch) -> ancho_common::error::Result<Self> {
+    pub async fn bound(&self, row: &RecordBatch) -> ancho_core::error::Result<Self> {
         self.reserve_stack().await;
         let plan = ancho_sql::logical::parameters::bind(self.plan.clone(), Some(row))?;
         let bytes = inspect::size(&plan).unwrap_or(u32::MAX as usize);
@@ -181,7 +172,6 @@ impl ReusablePlan {
     }
 
     /// The plan before optimization as the binder would make it in `session`, on whose state it must be valid.
-    #[doc(hidden)]
     pub async fn rebound(&self, session: &SessionState) -> Result<LogicalPlan> {
         self.enter(session).await;
         bind::tables(self.plan.clone(), session)
@@ -207,7 +197,6 @@ impl ReusablePlan {
     }
 
     /// The plan before optimization. If it ends in a `LIMIT`, that has the values of a run with these parameters.
-    #[doc(hidden)]
     pub fn limited_by(&self, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
         match &self.plan {
             LogicalPlan::Limit(_) => bind::top_values(self.plan.clone(), &self.given(parameters)?),
@@ -240,7 +229,6 @@ impl ReusablePlan {
     }
 
     /// Whether each run optimizes it anew for that reason.
-    #[doc(hidden)]
     pub fn folds_clock(&self) -> bool {
         self.reads_clock && self.generic.is_none()
     }

@@ -4,7 +4,7 @@
 //! result, from which each run takes its own.
 use std::{future::ready, sync::Arc};
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use arrow::{
     array::RecordBatch,
     datatypes::{DataType, FieldRef, Schema, SchemaRef},

@@ -1,16 +1,13 @@
 //! The distributed plan of an earlier run, and all that it depends on besides its optimized logical plan.
 use std::sync::Arc;
 
-use ancho_common::{
-    ids::PartitionId,
-    plan::{
-        parameters,
-        scan::ScanSource,
-        template::{Template, Versions},
-    },
-    tree::PlanTree,
-};
 use ancho_control::state::Table;
+use ancho_core::{ids::PartitionId, tree::PlanTree};
+use ancho_exec::plan::{
+    parameters,
+    scan::ScanSource,
+    template::{Template, Versions},
+};
 use datafusion::{
     common::{ScalarValue, tree_node::TreeNodeRecursion},
     datasource::source_as_provider,

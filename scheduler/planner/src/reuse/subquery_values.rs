@@ -3,7 +3,7 @@
 //! Once they have run, each value becomes a further parameter of a generic plan, of its column's type.
 use std::sync::Arc;
 
-use ancho_common::tree::{PlanTree, Tree};
+use ancho_core::tree::{PlanTree, Tree};
 use arrow::datatypes::{DataType, Field, i256};
 use datafusion::{
     common::{

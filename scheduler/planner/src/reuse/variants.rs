@@ -1,7 +1,8 @@
 //! What the cost-based and physical phases made of a generic plan, for each range of estimates.
 use std::{collections::VecDeque, sync::Arc};
 
-use ancho_common::{limits::watch::checkpoint, plan::parameters};
+use ancho_core::limits::watch::checkpoint;
+use ancho_exec::plan::parameters;
 use datafusion::{
     common::ScalarValue, error::Result, execution::SessionState, logical_expr::LogicalPlan,
     physical_plan::ExecutionPlan,

@@ -4,8 +4,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::ids::TableId;
 use ancho_control::state::Table;
+use ancho_core::ids::TableId;
 use moka::policy::EvictionPolicy;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};

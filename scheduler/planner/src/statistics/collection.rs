@@ -4,8 +4,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::error::Error;
 use ancho_control::state::Table;
+use ancho_core::error::Error;
 use datafusion::logical_expr::LogicalPlan;
 use futures::future::{BoxFuture, join_all};
 use tokio::{

@@ -1,7 +1,7 @@
 //! Undoes common subexpression elimination in a filter, which hides its comparisons from the estimator.
 use std::borrow::Cow;
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use datafusion::{
     common::tree_node::Transformed,
     logical_expr::{Expr, Filter, LogicalPlan},

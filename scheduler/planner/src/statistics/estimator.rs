@@ -4,7 +4,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use ancho_common::ids::TableId;
+use ancho_core::ids::TableId;
 use datafusion::logical_expr::{Expr, LogicalPlan, execution_props::ExecutionProps};
 
 use super::{

@@ -1,7 +1,7 @@
 //! The frequent values of the key of a join or window, from the sample of its table.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::plan::salt::encode_keys;
+use ancho_exec::plan::salt::encode_keys;
 use arrow::{
     array::{ArrayRef, UInt64Array},
     compute::{cast, take},

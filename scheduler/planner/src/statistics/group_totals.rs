@@ -1,7 +1,7 @@
 //! The share of groups whose count or sum exceeds a constant, as in `HAVING count(*) > 10`.
 //!
 //! Only the mean size of a group is known, so sizes are taken to be geometrically distributed.
-use ancho_common::workarounds::logical::unaliased;
+use ancho_semantics::workarounds::logical::unaliased;
 use datafusion::logical_expr::Expr;
 
 use super::{profile::Scope, table::bounds};

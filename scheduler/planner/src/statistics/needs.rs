@@ -5,8 +5,10 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{ids::TableId, json_paths::is_json, workarounds::logical::unaliased};
 use ancho_control::state::Table;
+use ancho_core::ids::TableId;
+use ancho_semantics::workarounds::logical::unaliased;
+use ancho_types::json_paths::is_json;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::Column,

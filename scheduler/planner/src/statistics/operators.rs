@@ -1,10 +1,8 @@
 //! The profile of a plan node's output, from those of its inputs.
 use std::{collections::HashMap, ptr, sync::Arc};
 
-use ancho_common::{
-    ids::TableId,
-    json_paths::{Part, PathColumn},
-};
+use ancho_core::ids::TableId;
+use ancho_types::json_paths::{Part, PathColumn};
 use datafusion::{
     datasource::source_as_provider,
     logical_expr::{

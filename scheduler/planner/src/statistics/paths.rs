@@ -1,12 +1,10 @@
 //! The distinct counts of JSON paths, which a plan has as calls at first, and as scan columns once it is finished.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_common::{
-    json_paths::{PathColumn, is_json},
-    tree::Tree,
-};
 use ancho_control::state::Table;
+use ancho_core::tree::Tree;
 use ancho_semantics::functions::json::ConstantPath;
+use ancho_types::json_paths::{PathColumn, is_json};
 use datafusion::{
     common::{Column, tree_node::TreeNodeRecursion},
     logical_expr::{Expr, LogicalPlan},

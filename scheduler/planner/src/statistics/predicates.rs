@@ -1,7 +1,9 @@
 //! The selectivity of predicates: from samples where there are any, otherwise from counts, bounds and defaults.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{functions::marker::Marker, plan::parameters::revealed, tree::Tree};
+use ancho_core::tree::Tree;
+use ancho_exec::plan::parameters::revealed;
+use ancho_semantics::functions::marker::Marker;
 use arrow::buffer::BooleanBuffer;
 use datafusion::{
     common::{Column, DFSchema, ScalarValue},

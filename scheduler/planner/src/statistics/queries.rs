@@ -5,8 +5,8 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{error::Error, storable::is_text};
 use ancho_control::state::Table;
+use ancho_core::{error::Error, storable::is_text};
 use arrow::{array::RecordBatch, datatypes::DataType};
 use datafusion::{
     common::{ScalarValue, TableReference},

@@ -1,8 +1,8 @@
 //! A uniform sample of a table's rows, in some of its columns.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_common::storable::is_text;
 use ancho_control::state::Table;
+use ancho_core::storable::is_text;
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch, UInt64Array, new_empty_array},
     compute::{cast, concat, filter, is_not_null, sort, take},

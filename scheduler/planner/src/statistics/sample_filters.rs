@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     ids::TableId,
     limits::{bounded::is_checked, watch::checkpoint},
     tree::Tree,

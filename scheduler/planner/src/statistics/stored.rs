@@ -4,17 +4,14 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
-    error::{Error, Result},
-    ipc,
-    json_paths::PathColumn,
-    plan::stable_scan::wire::{MAX_MESSAGE, encode_partition},
-    schema,
-    sketch::Sketch,
-    trace,
-};
 use ancho_control::state::{Partition, Table};
+use ancho_core::{
+    error::{Error, Result},
+    ipc, schema, trace,
+};
+use ancho_exec::plan::stable_scan::wire::{MAX_MESSAGE, encode_partition};
 use ancho_proto::v1::{StableScanRequest, StatisticsReply, StatisticsRequest, statistics_client::StatisticsClient};
+use ancho_types::{json_paths::PathColumn, sketch::Sketch};
 use arrow::{
     array::RecordBatch,
     datatypes::{Schema, SchemaRef},

@@ -5,8 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::partition::key;
 use ancho_control::state::Table;
+use ancho_core::partition::key;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::{common::ScalarValue, logical_expr::TableScan};
 

@@ -5,12 +5,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_control::state::{ColumnSummary, Partition, Schema, Table, TableName};
+use ancho_core::{
     ids::{PartitionId, TableId},
     partition::{PartitionKey, PartitionSpec},
     tree::Tree,
 };
-use ancho_control::state::{ColumnSummary, Partition, Schema, Table, TableName};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use datafusion::{
     common::tree_node::Transformed,

@@ -1,5 +1,5 @@
 //! The windows of a plan whose keys are worth sampling, since one partition may be too large for one stream.
-use ancho_common::workarounds::logical::unaliased;
+use ancho_semantics::workarounds::logical::unaliased;
 use datafusion::{
     common::{Column, ScalarValue},
     logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Window, utils::split_conjunction},

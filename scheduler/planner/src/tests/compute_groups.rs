@@ -1,7 +1,7 @@
 //! Plans of a cluster that has a compute group beside its owners.
 use std::collections::BTreeSet;
 
-use ancho_common::{
+use ancho_core::{
     compute::workload::Workload,
     compute_group,
     release::{ClusterVersion, Release},

@@ -1,14 +1,12 @@
 //! Plans over 10 TB on 100 executors. `docs/performance/large-clusters.md` has the printed figures.
 use std::sync::Arc;
 
-use ancho_common::{
-    plan::{scan::CayenneScanExec, session::plan_key},
-    tree::Tree,
-};
 use ancho_control::{
     sessions::scale::warehouse::{self, EXECUTORS},
     state::TableName,
 };
+use ancho_core::tree::Tree;
+use ancho_exec::plan::{scan::CayenneScanExec, session::plan_key};
 use ancho_semantics::sealed::encode_plan;
 use ancho_sql::{parse::parse_query, passes::of_query};
 use arrow::datatypes::Schema;

@@ -8,7 +8,6 @@ use datafusion::logical_expr::sqlparser::ast::{
 };
 
 use super::shorthands::case;
-pub use crate::compat::calls::rewrite;
 use crate::syntax::{argument, contains, function, plain, string};
 
 pub(crate) fn bad_escape(escape: &str) -> Error {

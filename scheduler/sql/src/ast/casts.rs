@@ -13,8 +13,6 @@ use ancho_core::{
 };
 use datafusion::logical_expr::sqlparser::ast::{Expr, GroupByExpr, OrderByExpr, Select, SelectItem, VisitorMut};
 
-pub use crate::compat::casts::name_casts;
-
 /// The casts in groups and calls of a SELECT that others differ from in casts only.
 pub(crate) fn ambiguous_casts(select: &Select) -> BTreeSet<String> {
     let mut compared = Compared::default();

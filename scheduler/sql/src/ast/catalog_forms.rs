@@ -29,7 +29,6 @@ const PG_CATALOG: &str = "pg_catalog";
 /// The function that returns the rows of `pg_settings`.
 const ALL_SETTINGS: &str = "pg_show_all_settings";
 /// The hidden column of the catalog's tables that holds the OID of the table.
-#[doc(hidden)]
 pub const TABLE_OID: &str = "tableoid";
 /// Columns of the type `name`, whose subscripts give its characters, from 0.
 const NAMES: [&str; 6] = ["typname", "relname", "nspname", "attname", "proname", "rolname"];
@@ -188,7 +187,6 @@ fn character_of_name(root: &Expr, chain: &[AccessExpr]) -> Option<Expr> {
 }
 
 /// The names that PostgreSQL gives the columns of a query; `None` if it has a `*`.
-#[doc(hidden)]
 #[must_use]
 pub fn output_names(query: &Query) -> Option<Vec<String>> {
     let mut first = query.body.as_ref();

@@ -26,7 +26,6 @@ use datafusion::{
     },
 };
 
-#[doc(hidden)]
 pub use self::statements::resolve_drop;
 use super::{file_calls, sampling, set_functions, short_clauses::other_order};
 use crate::parse::query_forms::{BREADTH, CYCLE, DEPTH};
@@ -42,7 +41,6 @@ pub(crate) fn resolve(statement: &mut impl Walk) -> Result<()> {
 }
 
 /// Makes each inner join without a condition a cross join, as it was in the releases that could store one in a view.
-#[doc(hidden)]
 pub fn restore_cross_joins(statement: &mut Statement) {
     let _: ControlFlow<()> = statement.walk_mut(&mut CrossJoins);
 }

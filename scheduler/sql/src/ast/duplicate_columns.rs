@@ -8,7 +8,6 @@ use ancho_core::walk::Walk;
 use arrow::datatypes::{Field, Fields, Schema, SchemaRef};
 use datafusion::logical_expr::sqlparser::ast::{Select, SelectItem, Statement, Visitor};
 
-pub use crate::compat::duplicate_columns::mark_duplicates;
 use crate::syntax::{contains, is_subquery};
 
 /// Starts a mark.
@@ -37,7 +36,6 @@ pub fn shown(schema: &Schema) -> SchemaRef {
 
 /// Whether a select list has several subqueries without an alias. The name of one may then depend on whether another
 /// has the same literals.
-#[doc(hidden)]
 #[must_use]
 pub fn has_unnamed_subqueries(statement: &Statement) -> bool {
     struct Finds;

@@ -29,7 +29,6 @@ const MAX_CALLS: usize = 1000;
 pub const STAND_IN: &str = "__ancho_files_";
 
 /// Precedes the name of a column in an option whose value is that column's SQL type.
-#[doc(hidden)]
 pub const TYPE_OF: &str = "types.";
 
 /// One call, with its arguments as strings.
@@ -47,7 +46,6 @@ pub struct FileCall {
 
 impl FileCall {
     /// The format that it reads. Use it instead of the field, which cannot hold every format.
-    #[doc(hidden)]
     #[must_use]
     pub fn format(&self) -> Format {
         let listed = FUNCTIONS.into_iter().find(|(function, _)| *function == self.function);

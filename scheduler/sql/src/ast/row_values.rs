@@ -6,7 +6,6 @@ use std::mem;
 use ancho_core::error::{Condition, Error, Result};
 use datafusion::logical_expr::sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
 
-pub use crate::compat::row_values::take_apart;
 use crate::limits::balanced;
 
 /// Name of a subquery whose rows are compared.

@@ -1,11 +1,11 @@
 //! Literals of dates, times and intervals, respelled as Arrow reads them.
 use std::mem;
 
-use ancho_core::calendar::written_dates;
-use ancho_semantics::dialect::{
-    spellings::{interval_with_time, respell_time},
-    time::{distant::is_distant, written_intervals},
+use ancho_core::calendar::{
+    written_dates,
+    written_intervals::{self, interval_with_time},
 };
+use ancho_semantics::dialect::{spellings::respell_time, time::distant::is_distant};
 use arrow::{compute::kernels::cast_utils::Parser, datatypes::Date32Type};
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, DataType, DateTimeField, Expr, Function, Interval, TimezoneInfo, TypedString, Value, ValueWithSpan,

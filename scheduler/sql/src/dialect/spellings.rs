@@ -2,10 +2,10 @@
 use std::ops::ControlFlow;
 
 use ancho_core::{
+    calendar::written_intervals::{spread_fractions, with_fields},
     dialect::{NUMERIC_SCALE, SqlDialect},
     walk::{Walk, walk_expressions_mut},
 };
-use ancho_semantics::dialect::time::written_intervals::{spread_fractions, with_fields};
 use datafusion::logical_expr::sqlparser::ast::{
     AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, DataType, DateTimeField,
     ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Interval, SetExpr, Statement, TimezoneInfo,

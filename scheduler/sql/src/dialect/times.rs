@@ -6,11 +6,12 @@ use ancho_core::{
         infinity,
         instants::{DAY, zone_of},
         written_dates,
+        written_intervals::spread_fractions,
     },
     dialect::round_fraction,
 };
 use ancho_semantics::{
-    dialect::time::{extract::is_cyclic, written_intervals::spread_fractions, zones},
+    dialect::time::{extract::is_cyclic, zones},
     exact::named_cast,
     functions::{
         date_formats::PARSE_TEMPLATE,

@@ -19,7 +19,6 @@ mod fence;
 mod flatten;
 mod measure;
 mod partitioning;
-#[doc(hidden)]
 pub mod passes;
 pub(crate) mod size;
 mod text;
@@ -42,11 +41,10 @@ use datafusion::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub use ancho_core::dialect::with_dialect;
+use ancho_core::dialect::with_dialect;
 
 pub use self::partitioning::admit_partitioning;
 pub(crate) use self::{flatten::balanced, measure::NESTED_CASES};
-pub use crate::compat::{guarded::guarded, nesting::admit_query};
 
 /// Bytes of `--memory` that allow for one token of a statement, or one expression of its plan.
 const BYTES_PER_TOKEN: u64 = 256;
@@ -96,7 +94,6 @@ pub(crate) fn admit(statement: &mut Statement) -> Result<()> {
 ///
 /// # Errors
 /// It is beyond a limit even so.
-#[doc(hidden)]
 pub fn admit_parsed(query: &mut Query) -> Result<()> {
     flatten::flatten(query);
     measure::check(&*query)

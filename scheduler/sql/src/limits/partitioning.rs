@@ -1,13 +1,18 @@
 //! The limit on a new table's partition expressions. They are stored as written, so no rewrite can make them cheaper.
 use std::ops::ControlFlow;
 
-use ancho_core::{dialect::folded, error::Result, limits::too_complex, walk::Walk};
+use ancho_core::{
+    dialect::{folded, with_dialect},
+    error::Result,
+    limits::too_complex,
+    walk::Walk,
+};
 use datafusion::logical_expr::sqlparser::{
     ast::{Expr, Visitor},
     parser::Parser,
 };
 
-use super::{aliases, with_dialect};
+use super::aliases;
 
 const MAX_DOUBLINGS: usize = 12;
 

@@ -1,6 +1,5 @@
 //! Rewrites and checks of logical plans.
 pub(crate) mod asof_join;
-#[doc(hidden)]
 pub mod client_types;
 pub(crate) mod equal_sets;
 pub mod intervals;
@@ -9,5 +8,3 @@ pub mod result_types;
 pub mod set_ops;
 pub mod text_types;
 pub mod unsupported;
-
-pub use crate::compat::misplaced;

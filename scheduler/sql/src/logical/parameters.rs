@@ -92,7 +92,6 @@ fn typed(operand: &mut Expr, wanted: &DataType) -> bool {
 ///
 /// # Errors
 /// The plan also has a list of `VALUES`, which needs one type.
-#[doc(hidden)]
 pub fn parameter_types(plan: &LogicalPlan) -> Result<HashMap<String, Option<DataType>>> {
     plan.get_parameter_types().or_else(|conflict| {
         if plan.exists(|node| Ok(matches!(node, LogicalPlan::Values(_))))? {

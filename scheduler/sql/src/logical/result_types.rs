@@ -36,7 +36,6 @@ pub fn resolve(plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan>
 ///
 /// # Errors
 /// The plan is not well typed.
-#[doc(hidden)]
 pub fn without_durations(plan: LogicalPlan) -> Result<LogicalPlan> {
     let types = Vec::from_iter(plan.schema().fields().iter().map(|field| match field.data_type() {
         DataType::Duration(_) => INTERVAL,
@@ -66,7 +65,6 @@ fn with_types(plan: LogicalPlan, types: &[DataType]) -> Result<LogicalPlan> {
 ///
 /// # Errors
 /// The plan is not well typed.
-#[doc(hidden)]
 pub fn folded(plan: &LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
     fold(session.analyzer().execute_and_check(plan.clone(), session.config_options(), |_, _| {})?, session)
 }
@@ -75,7 +73,6 @@ pub fn folded(plan: &LogicalPlan, session: &SessionState) -> Result<LogicalPlan>
 ///
 /// # Errors
 /// A constant cannot be computed.
-#[doc(hidden)]
 pub fn fold(analyzed: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
     let folded = Optimizer::with_rules(vec![simplify_expressions()]).optimize(analyzed, session, |_, _| {})?;
     // Nodes keep the schema they were made with until they are told to look again.
@@ -86,7 +83,6 @@ pub fn fold(analyzed: LogicalPlan, session: &SessionState) -> Result<LogicalPlan
 ///
 /// # Errors
 /// Only what walking a plan can raise.
-#[doc(hidden)]
 pub fn may_change(plan: &LogicalPlan) -> Result<bool> {
     let is_unsettled = |part: &Expr| {
         Ok(matches!(part, Expr::Case(_)) || matches!(part, Expr::ScalarFunction(call) if call.name() == "round"))

@@ -1,5 +1,4 @@
 //! Which columns of a finished plan have the type `JSON` or `UUID`. To DataFusion both are strings, so they are traced here.
-#[doc(hidden)]
 pub mod declared;
 pub(crate) mod enums;
 mod json_lists;
@@ -41,14 +40,12 @@ pub fn of_columns(plan: &LogicalPlan) -> Vec<Option<TextType>> {
 }
 
 /// For each column of a plan, the mark of its enum type.
-#[doc(hidden)]
 #[must_use]
 pub fn enums_of_columns(plan: &LogicalPlan) -> Vec<Option<MarkedType>> {
     enums::of_columns(plan).into_iter().map(|own| own.map(enums::mark)).collect()
 }
 
 /// For each column of a plan, the types that a table marks it with. A `JSONB` is a `JSON` too.
-#[doc(hidden)]
 #[must_use]
 pub fn marks_of_columns(plan: &LogicalPlan, dialect: SqlDialect) -> Vec<Vec<MarkedType>> {
     let types = of_columns(plan).into_iter().zip(traced_columns::<Precision>(plan)).zip(declared::of_columns(plan));

@@ -14,7 +14,6 @@ use datafusion::logical_expr::sqlparser::{
 };
 
 use super::{is, keyword};
-pub use crate::compat::as_of::rewritten;
 
 /// The tokens with such clauses as calls. The added ones have spans of no length.
 pub(super) fn as_calls(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
@@ -27,7 +26,6 @@ pub(super) fn as_calls(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSp
 }
 
 /// The same, each token with its text, for SQL that is stored; none if the text has a malformed token.
-#[doc(hidden)]
 pub fn written(sql: &str) -> Result<Vec<(Token, String)>> {
     let tokens = Tokenizer::new(&GenericDialect {}, sql).tokenize_with_location().unwrap_or_default();
     // Printing a token would lose the escapes in its quotes.
@@ -92,7 +90,7 @@ impl Clause {
                 name_start -= 2;
             }
             let value_start = of + 1;
-            let end = crate::limits::with_dialect(tokens.len(), |dialect| {
+            let end = ancho_core::dialect::with_dialect(tokens.len(), |dialect| {
                 let mut parser = Parser::new(dialect).with_tokens_with_locations(tokens[value_start..].to_vec());
                 parser
                     .parse_expr()
@@ -141,11 +139,9 @@ pub const AT_VERSION: &str = "table_at_version";
 pub const AT_TIME: &str = "table_at_time";
 
 /// A snapshot of a table: `table_at_snapshot('name', 'id')`.
-#[doc(hidden)]
 pub const AT_SNAPSHOT: &str = "table_at_snapshot";
 
 /// All three.
-#[doc(hidden)]
 pub const FUNCTIONS: [&str; 3] = [AT_VERSION, AT_TIME, AT_SNAPSHOT];
 
 #[cfg(test)]

@@ -14,7 +14,6 @@ pub const SYSTEM_VALUE: &str = "__ancho_overriding_system";
 /// The same for `OVERRIDING USER VALUE`.
 pub const USER_VALUE: &str = "__ancho_overriding_user";
 /// Stands between the size of `CACHE` and the name of the sequence.
-#[doc(hidden)]
 pub const BEFORE_NAME: char = '@';
 
 /// In the order that the parser wants.

@@ -1,5 +1,4 @@
 //! Text to syntax trees.
-#[doc(hidden)]
 pub mod alter_table;
 pub mod as_of;
 mod asof_join;
@@ -9,24 +8,20 @@ mod conflict_targets;
 mod ddl_spellings;
 mod definitions;
 pub(crate) mod frame_exclusion;
-#[doc(hidden)]
 pub mod identity;
-#[doc(hidden)]
 pub mod like;
 pub mod precedence;
 mod qualified_operators;
 mod quantified_values;
 pub(crate) mod query_forms;
-#[doc(hidden)]
 pub mod spellings;
-#[doc(hidden)]
 pub mod statement;
 mod subscript_targets;
 #[cfg(test)]
 mod tests;
 pub(crate) mod whole_rows;
 
-pub use ancho_core::sql_text::after_word;
+use ancho_core::sql_text::after_word;
 use ancho_core::{
     dialect::tokens,
     error::{Error, Result},
@@ -42,7 +37,6 @@ use datafusion::{
     sql::parser::{DFParser, DFParserBuilder, Statement as DfStatement},
 };
 
-pub use crate::compat::positions;
 use crate::limits;
 
 /// A query that a statement of another kind was turned into.
@@ -77,7 +71,6 @@ pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<
 ///
 /// # Errors
 /// Those of `parse`; a limit was reached.
-#[doc(hidden)]
 pub fn parse_unlocated<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<T>) -> Result<T> {
     limits::with_dialect(sql.len(), |dialect| {
         let mut tokens = tokens(dialect, sql).and_then(rewritten).map_err(|error| error.at_position(None))?;

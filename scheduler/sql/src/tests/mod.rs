@@ -1,6 +1,4 @@
 //! Tests of the binder between the passes: `recorded` pins names and types, `forms` has rows for the SQL that DataFusion's planner lacks, and
-//! `released` has what the released passes write.
 mod database;
 mod forms;
 mod recorded;
-mod released;

@@ -5,7 +5,7 @@ use std::{
     os::unix::fs::DirBuilderExt,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     spec::secret::{DIRECTORY_VARIABLE, SHARED_VARIABLE},
 };

@@ -2,17 +2,17 @@
 use std::collections::BTreeMap;
 
 use ::url::form_urlencoded;
-use ancho_common::{
+use ancho_control::{
+    refresh,
+    state::{ClusterState, Command, DropBehavior, TableName},
+};
+use ancho_core::{
     convert::type_name,
     error::{Error, Result},
     release::ClusterVersion,
     source::{Location, remote::kafka::PAUSED},
     spec::{DatasetSpec, Document, Secret},
     text_types::TextType,
-};
-use ancho_control::{
-    refresh,
-    state::{ClusterState, Command, DropBehavior, TableName},
 };
 use ancho_frontend::caller::Caller;
 use arrow::datatypes::Field;

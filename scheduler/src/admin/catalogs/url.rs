@@ -3,7 +3,7 @@
 //! The crate `url` refuses MongoDB's lists of hosts, and would encode a reference.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     spec::Secret,
 };

@@ -1,12 +1,12 @@
 //! A restore from another location than the one that the catalog was written to, and what the report says about it.
 use std::fs;
 
-use ancho_common::{
+use ancho_control::state::{Catalog, ClusterState, Relocation, RestoreReport};
+use ancho_core::{
     error::{Error, Result},
     snapshot::{SnapshotLocation, address::Address},
     spec::source::Location,
 };
-use ancho_control::state::{Catalog, ClusterState, Relocation, RestoreReport};
 
 use super::{STATE_FOLDER, Wanted, reloads};
 use crate::{context::StatementContext, files::Use};

@@ -1,12 +1,12 @@
 //! Applies a whole spec: its settings, its catalogs and then each dataset.
-use ancho_common::{
-    error::{Error, Result},
-    release::ClusterVersion,
-    spec::{DatasetSpec, Document, environment_notices, results_cache::ResultsCacheOptions},
-};
 use ancho_control::{
     raft::submit::propose,
     state::{Command, TableName},
+};
+use ancho_core::{
+    error::{Error, Result},
+    release::ClusterVersion,
+    spec::{DatasetSpec, Document, environment_notices, results_cache::ResultsCacheOptions},
 };
 use serde_json::{Value, json};
 

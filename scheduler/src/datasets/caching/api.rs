@@ -1,7 +1,7 @@
 //! An API as a table whose scans take the responses from the cache.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{error::Result, source::remote::http::Request};
+use ancho_core::{error::Result, source::remote::http::Request};
 use ancho_macros::async_trait;
 use ancho_sources::{http::Api, table::SourceTable};
 use arrow::datatypes::SchemaRef;

@@ -1,7 +1,7 @@
 //! A read-through cache of rows: lifetimes, one fetch for concurrent misses, and eviction of the least recently used.
 use std::{collections::HashMap, fmt, panic::AssertUnwindSafe, sync::Arc, time::Instant};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result, panic_text},
     source::remote::http::Request,
     spec::Caching,

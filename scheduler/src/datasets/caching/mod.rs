@@ -7,12 +7,12 @@ mod cache;
 
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     error::{Error, Result},
     source::remote::http::Request,
     spec::Caching,
 };
-use ancho_control::state::Table;
 use ancho_sources::http::Api;
 use datafusion::{
     catalog::TableProvider, datasource::MemTable, execution::SessionState, physical_plan::execute_stream,

@@ -1,15 +1,15 @@
 //! The leader's duty: lists each catalog's tables at intervals, and applies and drops their datasets.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::{
+    TableName,
+    source_catalogs::{CatalogPhase, CatalogTable, SourceCatalog, SourceCatalogChange},
+};
+use ancho_core::{
     compute::Compute,
     duty::{Wakeups, fail_on_panic},
     error::{Error, ErrorKind, Result},
     spec::{CatalogSpec, DatasetSpec},
-};
-use ancho_control::state::{
-    TableName,
-    source_catalogs::{CatalogPhase, CatalogTable, SourceCatalog, SourceCatalogChange},
 };
 use ancho_sources::discovery::Obstacle;
 use tokio::{task::JoinSet, time::Instant};

@@ -4,17 +4,17 @@ mod plan;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    release::ClusterVersion,
-    spec::{CatalogSpec, ClusterSpec, DatasetSpec},
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{
         ClusterState, Command, TableName,
         source_catalogs::{CatalogPhase, SourceCatalog, SourceCatalogChange},
     },
+};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    release::ClusterVersion,
+    spec::{CatalogSpec, ClusterSpec, DatasetSpec},
 };
 use ancho_sources::discovery::Findings;
 use serde_json::{Value, json};

@@ -1,13 +1,13 @@
 //! Which datasets a catalog needs for the tables of its source. No I/O.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_common::{
-    error::{Error, Result},
-    spec::{CatalogSpec, DatasetSpec},
-};
 use ancho_control::state::{
     ClusterState, TableName,
     source_catalogs::{CatalogPhase, CatalogTable},
+};
+use ancho_core::{
+    error::{Error, Result},
+    spec::{CatalogSpec, DatasetSpec},
 };
 use ancho_sources::discovery::{ListedTable, Listing, Obstacle};
 

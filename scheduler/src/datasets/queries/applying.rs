@@ -1,9 +1,9 @@
 //! The `localpod:` datasets and `views` of a spec.
-use ancho_common::{
+use ancho_control::state::{ClusterState, TableName};
+use ancho_core::{
     error::{Error, Result},
     spec::{DatasetSpec, query::StoredQuery},
 };
-use ancho_control::state::{ClusterState, TableName};
 use serde_json::Value;
 
 use super::{graph::Graph, plan::watched};

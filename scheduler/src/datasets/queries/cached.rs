@@ -1,8 +1,8 @@
 //! A dataset's query in the plan cache: its bound plan, its incremental form, and the plans that refreshes derive from that.
 use std::sync::{Arc, OnceLock};
 
-use ancho_common::spec::DatasetSpec;
 use ancho_control::state::ClusterState;
+use ancho_core::spec::DatasetSpec;
 use ancho_planner::{attempt::Attempt, incremental::Incremental, reuse::ReusablePlan};
 use arrow::datatypes::SchemaRef;
 use datafusion::{logical_expr::LogicalPlan, sql::parser::Statement};

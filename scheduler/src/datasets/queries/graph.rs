@@ -1,11 +1,11 @@
 //! What datasets over queries depend on. No I/O.
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, TableName};
+use ancho_core::{
     error::{Error, Result},
     spec::DatasetSpec,
 };
-use ancho_control::state::{ClusterState, TableName};
 
 use crate::datasets::{checkpoint::Checkpoint, origin::digest};
 

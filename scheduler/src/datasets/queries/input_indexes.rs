@@ -1,9 +1,9 @@
 //! Keeps the automatic indexes of a view's inputs as its refreshes need them.
-use ancho_common::ids::TableId;
 use ancho_control::{
     raft::submit::propose_any,
     state::{AddedCommand, ClusterState},
 };
+use ancho_core::ids::TableId;
 use ancho_planner::{attempt::Attempt, incremental::Incremental};
 use futures::future::BoxFuture;
 

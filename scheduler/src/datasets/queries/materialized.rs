@@ -1,12 +1,12 @@
 //! Gives a materialized view a new table, at once or as a part of a transaction.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{NewTable, TableName};
+use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     spec::DatasetSpec,
 };
-use ancho_control::state::{NewTable, TableName};
 use ancho_frontend::caller::Caller;
 use datafusion::{
     common::DFSchema,

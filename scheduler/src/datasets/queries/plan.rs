@@ -1,7 +1,8 @@
 //! Plans the query of a dataset.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Comments, Schema, TableName, View};
+use ancho_core::{
     dialect::SqlDialect,
     error::{Condition, Error, Result},
     identity::{Credential, Identity},
@@ -12,7 +13,6 @@ use ancho_common::{
     },
     storable::INTERVAL,
 };
-use ancho_control::state::{ClusterState, Comments, Schema, TableName, View};
 use ancho_frontend::request::{Principal, RequestContext, Settings};
 use ancho_planner::{
     attempt::Attempt,

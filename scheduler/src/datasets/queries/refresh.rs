@@ -1,13 +1,13 @@
 //! An incremental refresh of a view: one write that commits the inputs' versions with the rows that changed.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, PositionUpdate, RefreshReport, Table, TableName};
+use ancho_core::{
     alter::visible,
     error::{ErrorKind, Result},
     ids::TableId,
     spec::DatasetSpec,
 };
-use ancho_control::state::{ClusterState, PositionUpdate, RefreshReport, Table, TableName};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
     attempt::Attempt,

@@ -4,15 +4,15 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use ancho_common::{
+use ancho_connectors::filters;
+use ancho_control::state::{ClusterState, RefreshReport, Table};
+use ancho_core::{
     alter::visible,
     error::{Error, ErrorKind, Result},
     ids::TableId,
     release::ClusterVersion,
     spec::{DatasetSpec, query::RefreshMethod},
 };
-use ancho_connectors::filters;
-use ancho_control::state::{ClusterState, RefreshReport, Table};
 use ancho_planner::{attempt::Attempt, catalog::changes::TableVersion, incremental::Incremental, refusal::PlanError};
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use chrono::DateTime;

@@ -1,6 +1,6 @@
 //! A refresh of a materialized view as a part of a transaction. Its end, and an incremental one's position, commit with it.
-use ancho_common::{clock::now_ms, error::Result, ids::TableId, release::ClusterVersion, spec::DatasetSpec};
 use ancho_control::state::{ClusterState, StagedChange, StagedRefresh, Table, definitions::Step};
+use ancho_core::{clock::now_ms, error::Result, ids::TableId, release::ClusterVersion, spec::DatasetSpec};
 use ancho_frontend::caller::Caller;
 use futures::future::BoxFuture;
 use uuid::Uuid;

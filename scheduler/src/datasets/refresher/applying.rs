@@ -1,15 +1,15 @@
 //! What applying a spec means for the refreshes of a dataset.
 use std::time::Duration;
 
-use ancho_common::{
-    error::{ErrorKind, Result},
-    release::ClusterVersion,
-    spec::DatasetSpec,
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     refresh::Policy,
     state::{Awaited, ClusterState, Command, RefreshEnd, RefreshStep, TableName, Trigger},
+};
+use ancho_core::{
+    error::{ErrorKind, Result},
+    release::ClusterVersion,
+    spec::DatasetSpec,
 };
 use futures::future::BoxFuture;
 use serde_json::Value;

@@ -1,7 +1,6 @@
 //! One attempt at refreshing a dataset, from its entry in the cluster state to the record of its end.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, ErrorKind, Result};
 use ancho_control::{
     raft::{
         RaftNode,
@@ -10,6 +9,7 @@ use ancho_control::{
     refresh::Policy,
     state::{ClusterState, RefreshAttempt, RefreshEnd, RefreshState, RefreshStep, TableName, Trigger},
 };
+use ancho_core::error::{Error, ErrorKind, Result};
 use futures::{
     FutureExt,
     future::{BoxFuture, pending},

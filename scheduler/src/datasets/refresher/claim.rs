@@ -1,11 +1,11 @@
 //! An attempt that runs on the scheduler of the client that waits for it: a manual refresh, or an apply.
 use std::time::Duration;
 
-use ancho_common::error::Result;
 use ancho_control::{
     raft::RaftNode,
     state::{RefreshAttempt, RefreshEnd, RefreshStep, Trigger},
 };
+use ancho_core::error::Result;
 use uuid::Uuid;
 
 use super::step;

@@ -1,16 +1,16 @@
 //! The refresh scheduler: while this node leads, it starts the refreshes that are due.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    refresh::{self, Declared, Next},
+    state::{ClusterState, Executor, RefreshAttempt, RefreshEnd, RefreshState, RefreshStep},
+};
+use ancho_core::{
     clock::now_ms,
     compute::Compute,
     duty::{Wakeups, fail_on_panic},
     error::{Error, Result},
     release::ClusterVersion,
-};
-use ancho_control::{
-    refresh::{self, Declared, Next},
-    state::{ClusterState, Executor, RefreshAttempt, RefreshEnd, RefreshState, RefreshStep},
 };
 use futures::FutureExt;
 use serde_json::Value;

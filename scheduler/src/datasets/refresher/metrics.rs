@@ -8,8 +8,8 @@
 //! | `dataset_acceleration_refresh_errors` | counter | `dataset`, `reason` | loads and refreshes that failed on this scheduler |
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use ancho_common::{duty::Wakeups, error::Error};
 use ancho_control::refresh;
+use ancho_core::{duty::Wakeups, error::Error};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use tokio::time::Instant;
 

@@ -19,14 +19,14 @@ pub(crate) mod status;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    spec::DatasetSpec,
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     refresh::{Declared, Policy},
     state::{Command, RefreshEnd, RefreshStep},
+};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    spec::DatasetSpec,
 };
 use serde_json::Value;
 

@@ -1,11 +1,11 @@
 //! When datasets over queries are refreshed: after their inputs have changed, and after the datasets that they read.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_common::spec::DatasetSpec;
 use ancho_control::{
     refresh::{Declared, Next, Policy},
     state::{ClusterState, TableName, Trigger},
 };
+use ancho_core::spec::DatasetSpec;
 
 use crate::datasets::queries::graph::{self, Graph};
 

@@ -1,17 +1,17 @@
 //! What clients ask of refreshes. Any scheduler serves these.
 use std::sync::Arc;
 
-use ancho_common::{
-    clock::now_ms,
-    error::{Error, ErrorKind, Result},
-    release::ClusterVersion,
-    spec::{DatasetSpec, refresh::RefreshSql},
-};
 use ancho_connectors::filters::Predicate;
 use ancho_control::{
     raft::RaftNode,
     refresh::{Policy, datasets},
     state::{ClusterState, RefreshEnd, RefreshStep, Table, TableName, lookup::existing},
+};
+use ancho_core::{
+    clock::now_ms,
+    error::{Error, ErrorKind, Result},
+    release::ClusterVersion,
+    spec::{DatasetSpec, refresh::RefreshSql},
 };
 use ancho_planner::options::PlanOptions;
 use serde_json::Value;

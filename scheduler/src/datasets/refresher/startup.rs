@@ -1,12 +1,12 @@
 //! Tells the cluster that this scheduler has started. The state decides whether that makes a start-up of the cluster.
 use std::time::Duration;
 
-use ancho_common::{error::Result, release::ClusterVersion};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     refresh,
     state::{ClusterState, Command},
 };
+use ancho_core::{error::Result, release::ClusterVersion};
 use tokio::time::{Instant, sleep};
 
 use super::{Specs, millis};

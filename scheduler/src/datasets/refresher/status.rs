@@ -1,15 +1,15 @@
 //! How fresh each dataset is, and which datasets keep the cluster from being ready.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_control::{
+    refresh::{self, Declared, Policy},
+    state::{ClusterState, Table, TableName},
+};
+use ancho_core::{
     clock::now_ms,
     release::ClusterVersion,
     source::remote::kafka::{self, position::TopicPosition},
     spec::{DatasetSpec, refresh::ReadyState},
-};
-use ancho_control::{
-    refresh::{self, Declared, Policy},
-    state::{ClusterState, Table, TableName},
 };
 use ancho_frontend::service::DATASET_REASON;
 use arrow::temporal_conversions::timestamp_ms_to_datetime;

@@ -1,5 +1,5 @@
 //! Which columns of a source a dataset takes, and whether they fit its table. No I/O.
-use ancho_common::{
+use ancho_core::{
     convert::type_name,
     error::{Error, Result},
     source::remote::{Remote, mapping},
@@ -135,7 +135,7 @@ mod tests {
             ("refresh_sql: 'SELECT name FROM d'", Err("is not in the source")),
         ] {
             let yaml = format!("datasets: [{{name: d, from: 'file:///d.csv', acceleration: {{{acceleration}}}}}]");
-            let spec = ancho_common::spec::ClusterSpec::parse(&yaml).unwrap().datasets.remove(0);
+            let spec = ancho_core::spec::ClusterSpec::parse(&yaml).unwrap().datasets.remove(0);
             let found = selected(&spec, &schema, &unsupported);
             match expected {
                 Ok(columns) => assert_eq!(found.unwrap(), columns),

@@ -1,18 +1,17 @@
 //! Opens the files of a dataset with the types that it declares or has stored.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_connectors::file::{Listing, with_plain_strings, with_unsupported_types};
+use ancho_control::state::Table;
+use ancho_core::{
     error::{ErrorKind, Result},
-    plan::file_scan::{FileScanExec, ScanFile},
     release::ClusterVersion,
     spec::{DatasetSpec, SourceSpec},
     table_options::UnsupportedTypeAction,
 };
-use ancho_connectors::{
-    Columns,
-    file::{Listing, with_plain_strings, with_unsupported_types},
-};
-use ancho_control::state::Table;
+use ancho_exec::plan::file_scan::FileScanExec;
+use ancho_files::Columns;
+use ancho_files::scan::ScanFile;
 use ancho_planner::{catalog::definition::with_storable_types, distribute::topology::Topology};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{catalog::TableProvider, execution::SessionState};

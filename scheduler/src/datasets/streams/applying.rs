@@ -1,7 +1,8 @@
 //! What `apply` and `refresh` do to a streamed dataset.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Command, Table, TableName, fixed_difference};
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::{
         Location,
@@ -9,7 +10,6 @@ use ancho_common::{
     },
     spec::{DatasetSpec, Writes, refresh::ReadyState},
 };
-use ancho_control::state::{ClusterState, Command, Table, TableName, fixed_difference};
 use ancho_frontend::caller::Caller;
 use ancho_sources::changes::ChangeSource;
 use serde_json::Value;

@@ -1,11 +1,11 @@
 //! Spreads the groups of streamed datasets over the schedulers.
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::{duty::Wakeups, release::ClusterVersion};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::Command,
 };
+use ancho_core::{duty::Wakeups, release::ClusterVersion};
 use tokio::time::Instant;
 
 use super::{

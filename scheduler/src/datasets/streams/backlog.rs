@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use ancho_sources::changes::{Changes, Position};
 use tokio::time::Instant;
 

@@ -4,8 +4,8 @@
 //! a piece at once. A changed row of the piece takes those that come after it.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::error::{Error, Result};
 use ancho_control::state::{ClusterState, Table};
+use ancho_core::error::{Error, Result};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use ancho_sources::changes::{Cascade, Changes, Operation};
 use arrow::{

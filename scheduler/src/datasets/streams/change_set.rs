@@ -1,5 +1,5 @@
 //! The changes of one source transaction to one table: in memory, and on disk beyond a size.
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use ancho_sources::{
     changes::{Cascade, Changes, Operation},
     writes::Receipt,

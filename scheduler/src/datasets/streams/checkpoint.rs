@@ -1,9 +1,9 @@
 //! What the cluster state holds of a change stream, as the position of its table.
-use ancho_common::{
+use ancho_control::state::{ClusterState, PositionUpdate};
+use ancho_core::{
     error::{Error, Result},
     ids::TableId,
 };
-use ancho_control::state::{ClusterState, PositionUpdate};
 use ancho_sources::changes::Position;
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,8 @@
 //! Which columns of its source a streamed table has.
 use std::sync::Arc;
 
-use ancho_common::{convert::type_name, error::Error, spec::DatasetSpec};
 use ancho_control::state::Table;
+use ancho_core::{convert::type_name, error::Error, spec::DatasetSpec};
 use ancho_sources::changes::Followed;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 
@@ -61,7 +61,7 @@ pub(super) fn in_source(spec: &DatasetSpec, stored: &Schema, source: &Schema) ->
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
     use arrow::datatypes::DataType;
 
     use super::*;

@@ -3,16 +3,16 @@
 //! In a group, the table stays unseen after that, until the group's apply loop has brought it to the others' position.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    ids::TableId,
-    spec::{DatasetSpec, Writes, settings::keeps_repeats},
-};
 use ancho_connectors::remote;
 use ancho_control::{
     raft::submit::propose,
     sessions::wait_until,
     state::{ClusterState, Command, NewTable, Table, TableName, streams::Copies},
+};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
+    spec::{DatasetSpec, Writes, settings::keeps_repeats},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::loads::LoadProgress;

@@ -1,8 +1,8 @@
 //! The datasets that follow a change stream, and their new copies, read from the cluster state.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{error::Result, ids::TableId, spec::acceleration::CHANGES_MODE};
 use ancho_control::state::{ClusterState, Dataset, TableName};
+use ancho_core::{error::Result, ids::TableId, spec::acceleration::CHANGES_MODE};
 
 use super::{Streamed, remote_of};
 

@@ -9,14 +9,14 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    ids::TableId,
-};
 use ancho_control::{
     raft::submit::propose,
     sessions::wait_until,
     state::{ClusterState, Command, DeliveryReport, PositionUpdate, Table},
+};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};

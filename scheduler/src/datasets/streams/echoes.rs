@@ -9,11 +9,11 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
     ids::TableId,
 };
-use ancho_control::state::{ClusterState, Table};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use ancho_sources::changes::Changes;
 use arrow::array::{Array, RecordBatch};

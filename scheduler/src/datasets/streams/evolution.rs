@@ -1,12 +1,12 @@
 //! Gives a table the new columns of its source without a new copy, where the connector vouches for the stored rows.
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
     alter::ColumnChange,
     convert::convert,
     error::{Error, ErrorKind, Result},
     ids::TableId,
     spec::DatasetSpec,
 };
-use ancho_control::state::{ClusterState, Table};
 use ancho_sources::changes::{ChangeSource, Evolution, Position};
 use arrow::datatypes::{Field, Schema};
 

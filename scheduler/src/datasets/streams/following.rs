@@ -1,8 +1,8 @@
 //! Runs an apply loop for each group of datasets that is assigned to this scheduler.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{compute::Compute, duty::Wakeups, release::ClusterVersion};
 use ancho_control::state::ClusterState;
+use ancho_core::{compute::Compute, duty::Wakeups, release::ClusterVersion};
 use futures::FutureExt;
 use tokio::{sync::watch, time::Instant};
 use tokio_util::task::AbortOnDropHandle;

@@ -5,8 +5,8 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{error::Result, spec::Writes};
 use ancho_control::state::{ClusterState, PositionUpdate, streams::Copies};
+use ancho_core::{error::Result, spec::Writes};
 use futures::{FutureExt, future::join_all};
 use tokio::{
     sync::{Semaphore, watch},

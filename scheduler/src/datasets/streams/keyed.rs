@@ -1,11 +1,11 @@
 //! The keys of a table as bytes, and its stored rows by key.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::{
-    error::{Error, Result},
-    plan::row_ids,
-};
 use ancho_control::state::Table;
+use ancho_core::{
+    error::{Error, Result},
+    row_ids,
+};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use arrow::{
     array::{ArrayRef, BooleanArray, RecordBatch},

@@ -1,12 +1,12 @@
 //! Changes of a table without a key. Its rows may repeat, and a delete removes one row that equals it in all columns.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     error::{Error, Result},
     spec::DatasetSpec,
     storable::is_key_type,
 };
-use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use ancho_sources::changes::{Changes, Operation};
 use arrow::{

@@ -1,7 +1,7 @@
 //! When a stream is so far behind that it gives up its position.
 use std::time::Duration;
 
-use ancho_common::spec::DatasetSpec;
+use ancho_core::spec::DatasetSpec;
 use tokio::time::Instant;
 
 /// The time in which a value above its limit must fall.

@@ -1,7 +1,7 @@
 //! One log of a source: its shared reader, what the source may discard, and where it ends.
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use ancho_common::{clock::now_ms, error::Result};
+use ancho_core::{clock::now_ms, error::Result};
 use ancho_sources::changes::shared_log::SharedLog;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};

@@ -1,16 +1,16 @@
 //! One table of a group: its connection to the source, its failures and its progress.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{ClusterState, Command, PositionUpdate, Table},
+};
+use ancho_core::{
     clock::now_ms,
     error::{Error, Result},
     ids::TableId,
     release::ClusterVersion,
     spec::Writes,
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{ClusterState, Command, PositionUpdate, Table},
 };
 use ancho_sources::changes::Position;
 use backon::ExponentialBackoff;

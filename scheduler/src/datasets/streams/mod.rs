@@ -63,7 +63,8 @@ pub(crate) mod through;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
     compute::Compute,
     duty::catch_panic,
     error::{Error, ErrorKind, Result},
@@ -72,7 +73,6 @@ use ancho_common::{
     source::remote::Remote,
     spec::{DatasetSpec, Writes},
 };
-use ancho_control::state::{ClusterState, Table};
 use ancho_sources::changes::ChangeSource;
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use futures::{FutureExt, future::BoxFuture};

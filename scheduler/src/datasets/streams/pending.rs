@@ -4,8 +4,8 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{error::Result, plan::row_ids};
 use ancho_control::state::{ClusterState, Table};
+use ancho_core::{error::Result, row_ids};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use arrow::{
     array::{AsArray, RecordBatch},

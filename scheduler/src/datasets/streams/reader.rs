@@ -1,11 +1,11 @@
 //! Reads the change stream of one table into its backlog, and tells the source what is durable.
 use std::{convert::Infallible, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind},
 };
-use ancho_control::state::Table;
 use ancho_sources::changes::{ChangeStream, Event, Position, shared_log::SharedLog};
 use futures::FutureExt;
 use parking_lot::Mutex;

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use ancho_sources::changes::{ChangeStream, Changes, Event, Operation, Position};
 use arrow::{
     array::{ArrayRef, BooleanArray, RecordBatch},

@@ -1,7 +1,7 @@
 //! What `apply` and `follow` say about the settings of the servers that they are going to follow.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     source::remote::Remote,
     spec::{CatalogSpec, DatasetSpec},
 };

@@ -1,7 +1,7 @@
 //! Changes of a large source transaction, kept in a temporary file until they are committed.
 use std::{fmt::Display, ops::Range, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     spool::SpoolFile,
 };

@@ -1,14 +1,14 @@
 //! Stages a batch of changes on the executors, piece by piece, inside a transaction.
 use std::{cmp::Ordering, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
     error::{ErrorKind, Result},
     ids::TableId,
-    plan::row_ids,
     release::ClusterVersion,
+    row_ids,
     spec::Writes,
 };
-use ancho_control::state::{ClusterState, Table};
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
 use ancho_sources::changes::Changes;
 use arrow::array::RecordBatch;

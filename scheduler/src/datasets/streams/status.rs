@@ -5,7 +5,6 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{clock::now_ms, duty::Wakeups, release::ClusterVersion};
 use ancho_control::{
     raft::submit::propose,
     state::{
@@ -13,6 +12,7 @@ use ancho_control::{
         streams::{REPORT_EVERY_MS, REPORTED_LAG_MS, StreamChange, StreamStatus},
     },
 };
+use ancho_core::{clock::now_ms, duty::Wakeups, release::ClusterVersion};
 
 use super::{checkpoint::Checkpoint, definitions::Definitions, metrics};
 use crate::context::StatementContext;

@@ -4,16 +4,16 @@
 //! can be released, and none is forgotten.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    state::{ClusterState, Command, Subscription, Table, TableName},
+};
+use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     release::ClusterVersion,
     source::remote::{Remote, kind::RemoteKind, postgres::wants_event_triggers},
     spec::{CatalogSpec, DatasetSpec, acceleration::DISABLED_MODE},
-};
-use ancho_control::{
-    raft::{RaftNode, submit::propose},
-    state::{ClusterState, Command, Subscription, Table, TableName},
 };
 use ancho_sources::changes::ChangeSource;
 use tokio::{sync::Semaphore, time::sleep};

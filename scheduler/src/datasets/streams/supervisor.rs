@@ -2,17 +2,17 @@
 //! table that needs one, and a release for each subscription without a table.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    state::{ClusterState, Command, Dataset},
+};
+use ancho_core::{
     compute::Compute,
     duty::Wakeups,
     error::{Error, ErrorKind, Result},
     ids::TableId,
     release::ClusterVersion,
     spec::{DatasetSpec, Writes},
-};
-use ancho_control::{
-    raft::{RaftNode, submit::propose},
-    state::{ClusterState, Command, Dataset},
 };
 use futures::FutureExt;
 use parking_lot::Mutex;

@@ -1,15 +1,15 @@
 //! Write-through: commits the row changes of a statement in the source, and waits until the stored rows show them.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
-    error::{Condition, Error, ErrorKind, Result},
-    plan::source_scan::source_error,
-    spec::DatasetSpec,
-};
 use ancho_control::{
     sessions::wait_until,
     state::{ClusterState, Table},
 };
+use ancho_core::{
+    error::{Condition, Error, ErrorKind, Result},
+    spec::DatasetSpec,
+};
+use ancho_exec::plan::source_scan::source_error;
 use ancho_frontend::{caller::Caller, returned::not_kept};
 use ancho_sources::writes::{RowChanges, SourceWriter};
 use futures::FutureExt;

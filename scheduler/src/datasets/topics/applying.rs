@@ -1,7 +1,11 @@
 //! Applies the spec of a `kafka:` dataset. Its table may have messages that the topic has lost, so it is replaced only on request.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{Awaited, ClusterState, Command, FIRST_POSITION, PositionUpdate, Table, TableName},
+};
+use ancho_core::{
     alter::ColumnChange,
     error::{Error, ErrorKind, Result},
     ids::TableId,
@@ -11,10 +15,6 @@ use ancho_common::{
     },
     spec::DatasetSpec,
     text_types::TextType,
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{Awaited, ClusterState, Command, FIRST_POSITION, PositionUpdate, Table, TableName},
 };
 use ancho_planner::options::PlanOptions;
 use ancho_sources::topic::{self, columns::metadata};

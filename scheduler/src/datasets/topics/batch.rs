@@ -1,7 +1,8 @@
 //! One commit of a topic's messages, together with the position after them.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, PositionUpdate, Table};
+use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
     ids::TableId,
@@ -11,7 +12,6 @@ use ancho_common::{
     },
     spec::DatasetSpec,
 };
-use ancho_control::state::{ClusterState, PositionUpdate, Table};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, catalog::loads::LoadProgress, refusal::PlanResult};
 use ancho_sources::topic::{self, Scan};

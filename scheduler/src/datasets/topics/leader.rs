@@ -2,16 +2,16 @@
 //! first message. A batch is one Raft entry, and an idle topic causes none.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    refresh::{self, Declared},
+    state::{ClusterState, Table, TableName},
+};
+use ancho_core::{
     compute::Compute,
     duty::{Wakeups, fail_on_panic},
     error::{ErrorKind, Result},
     source::remote::kafka::position::TopicPosition,
     spec::DatasetSpec,
-};
-use ancho_control::{
-    refresh::{self, Declared},
-    state::{ClusterState, Table, TableName},
 };
 use ancho_sources::topic;
 use futures::FutureExt;

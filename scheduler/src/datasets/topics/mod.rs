@@ -15,7 +15,7 @@ mod recovery;
 mod retyping;
 mod turns;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::Remote,
     spec::DatasetSpec,

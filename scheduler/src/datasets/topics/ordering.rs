@@ -1,7 +1,7 @@
 //! Cuts the backlog of a table with a primary key at one time in all partitions. No I/O.
 //!
 //! A key moves when partitions are added. With equal shares, its older message could be in a later commit, and win.
-use ancho_common::source::remote::kafka::position::{Range, TopicPosition};
+use ancho_core::source::remote::kafka::position::{Range, TopicPosition};
 
 /// How far the clocks of producers may be ahead.
 const AHEAD_MS: i64 = 3_600_000;
@@ -72,7 +72,7 @@ impl Search {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::source::remote::kafka::position::Extent;
+    use ancho_core::source::remote::kafka::position::Extent;
 
     use super::*;
 

@@ -1,21 +1,21 @@
 //! The rows that a batch of messages adds to a table, or changes in it. No I/O.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_connectors::{
+    filters::{self, Position, Predicate, TimeColumn},
+    remote,
+};
+use ancho_control::state::Table;
+use ancho_core::{
     error::Result,
     source::remote::{
         Remote,
         kafka::{OFFSET, PARTITION, position::Range},
     },
     spec::{DatasetSpec, settings::TIME_COLUMN},
-    workarounds::functions::row_number,
 };
-use ancho_connectors::{
-    filters::{self, Position, Predicate, TimeColumn},
-    remote,
-};
-use ancho_control::state::Table;
 use ancho_planner::catalog::table::AnchoTable;
+use ancho_semantics::workarounds::functions::row_number;
 use ancho_sources::topic::{
     Scan,
     columns::{DELETED, SENT},

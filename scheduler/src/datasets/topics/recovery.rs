@@ -3,17 +3,17 @@
 //! The topic is read again. A table without a key leaves out the offsets that it has; in one with a key, repeats change nothing.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{Command, Dataset, FIRST_POSITION, PositionUpdate, Table},
+};
+use ancho_core::{
     error::{Error, Result},
     ids::{TableId, WriteId},
     source::remote::kafka::{
         OFFSET, ON_LOST_MESSAGES, PARTITION, ReadOptions, Start,
         position::{Extent, TopicPosition},
     },
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{Command, Dataset, FIRST_POSITION, PositionUpdate, Table},
 };
 use ancho_sources::topic::Topic;
 use arrow::{

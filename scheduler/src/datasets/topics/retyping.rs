@@ -1,17 +1,17 @@
 //! Gives columns of a topic's table wider types. The topic may have lost the stored messages, so the rows are copied.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{PositionUpdate, Table, TableName};
+use ancho_core::{
     alter::widens,
     convert::{EpochUnit, match_names},
-    digits::digits,
     error::{Error, Result},
-    functions::json,
     ids::TableId,
     text_types::TextType,
 };
-use ancho_control::state::{PositionUpdate, Table, TableName};
 use ancho_frontend::caller::Caller;
+use ancho_semantics::functions::json;
+use ancho_types::digits::digits;
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, SchemaRef, TimeUnit};
 use datafusion::logical_expr::{Expr, cast, ident, lit, when};
 use futures::FutureExt;

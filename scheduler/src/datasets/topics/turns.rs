@@ -1,6 +1,6 @@
 //! Keeps the leader and an apply from loading the same messages. Only one of them could commit.
-use ancho_common::{ids::TableId, source::remote::kafka::position::TopicPosition, spec::DatasetSpec};
 use ancho_control::state::{ClusterState, Executor, TableName};
+use ancho_core::{ids::TableId, source::remote::kafka::position::TopicPosition, spec::DatasetSpec};
 
 use crate::context::StatementContext;
 

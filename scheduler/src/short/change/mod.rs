@@ -8,15 +8,15 @@ mod template;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::in_statement,
+    state::{ClusterState, Table},
+};
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::PartitionId,
     sql_text::{List, Shape, Text},
     trace::Span,
-};
-use ancho_control::{
-    raft::submit::in_statement,
-    state::{ClusterState, Table},
 };
 use ancho_frontend::{
     caller::Caller,

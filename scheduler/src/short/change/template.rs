@@ -1,13 +1,13 @@
 //! What the ordinary planner makes of the shape of an `UPDATE` or `DELETE`.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, TableName, policies::PolicyCommand};
+use ancho_core::{
     error::Result,
-    plan::changes::WriteForm,
     release::ClusterVersion,
     sql_text::{Shape, Text},
 };
-use ancho_control::state::{ClusterState, Table, TableName, policies::PolicyCommand};
+use ancho_exec::plan::changes::WriteForm;
 use ancho_frontend::request::RequestContext;
 use ancho_planner::{
     attempt::Attempt,

@@ -12,14 +12,14 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, WriteRequest};
+use ancho_core::{
     dialect::SqlDialect,
     durability::Durability,
     error::{Error, ErrorKind, Result},
     ids::TableId,
     trace::TraceContext,
 };
-use ancho_control::state::{ClusterState, Table, WriteRequest};
 use ancho_frontend::{
     caller::{Caller, RequestId},
     request::Settings,

@@ -8,13 +8,13 @@
 //! repeated request skips what was applied, however that was divided.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
     release::ClusterVersion,
     spec::Writes,
     sql_text::Text,
 };
-use ancho_control::state::ClusterState;
 use ancho_frontend::{caller::Caller, flight::TARGET_MESSAGE_BYTES, service::partly_applied, split::split_batch};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use ancho_sql::redact::redacted_error;

@@ -6,13 +6,13 @@ mod values;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, policies::PolicyCommand};
+use ancho_core::{
     dialect::SqlDialect,
     error::Result,
     release::ClusterVersion,
     sql_text::{Shape, Text},
 };
-use ancho_control::state::{ClusterState, Table, policies::PolicyCommand};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,

@@ -1,7 +1,7 @@
 //! The literals of an `INSERT` as arrays, in the types that the planner gives them.
 use std::sync::Arc;
 
-use ancho_common::sql_text::Literal;
+use ancho_core::sql_text::Literal;
 use arrow::{
     array::{ArrayRef, Decimal128Array, Int64Array, StringArray, StringViewArray},
     datatypes::{DECIMAL128_MAX_PRECISION, DataType},

@@ -1,17 +1,13 @@
 //! Reads a maintained aggregate with one call to each owner.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    ids::ExecutorId,
-    lookup::Target,
-    node_calls,
-    plan::{
-        aggregate_call::{AggregateCall, CALL, decode_reply},
-        host::ScanPartition,
-        session::plan_key,
-    },
-};
 use ancho_control::state::Executor;
+use ancho_core::{ids::ExecutorId, lookup::Target, node_calls};
+use ancho_exec::plan::{
+    aggregate_call::{AggregateCall, CALL, decode_reply},
+    host::ScanPartition,
+    session::plan_key,
+};
 use ancho_planner::lookup::MaintainedScan;
 use arrow::array::RecordBatch;
 use bytes::Bytes;

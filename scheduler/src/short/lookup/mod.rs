@@ -16,8 +16,8 @@ mod template;
 
 use std::sync::Arc;
 
-use ancho_common::{error::Result, sql_text::Shape, trace::Span};
 use ancho_control::state::Executor;
+use ancho_core::{error::Result, sql_text::Shape, trace::Span};
 use ancho_frontend::{
     request::RequestContext,
     service::{PreparedStatement, QueryStream, StatementKind},

@@ -10,8 +10,9 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{ids::ExecutorId, lookup::MAX_LOOKUPS, plan::channels::Channels};
 use ancho_control::state::Executor;
+use ancho_core::{ids::ExecutorId, lookup::MAX_LOOKUPS};
+use ancho_exec::plan::channels::Channels;
 use ancho_proto::v1::{GetLookup, GetRequest, GetResult};
 use parking_lot::Mutex;
 use tokio::{sync::oneshot, time::timeout};

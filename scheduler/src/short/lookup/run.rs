@@ -1,16 +1,16 @@
 //! From the values of a template's parameters to its rows.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    error::Result,
-    ids::ExecutorId,
-    lookup::{MAX_LOOKUPS, Target},
-    plan::session::plan_key,
-};
 use ancho_control::{
     placement::compute_groups::{GroupReaders, members},
     state::{ClusterState, Executor, Partition, Table},
 };
+use ancho_core::{
+    error::Result,
+    ids::ExecutorId,
+    lookup::{MAX_LOOKUPS, Target},
+};
+use ancho_exec::plan::session::plan_key;
 use ancho_planner::lookup::KeyedScan;
 use ancho_proto::v1::{GetLookup, GetResult};
 use arrow::{

@@ -7,10 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
-    plan::channels::Channels,
-    trace::{self, TraceContext},
-};
+use ancho_core::trace::{self, TraceContext};
+use ancho_exec::plan::channels::Channels;
 use ancho_proto::v1::{GetReply, GetRequest, lookup_client::LookupClient, lookup_stream_client::LookupStreamClient};
 use futures::{FutureExt, channel::mpsc, future::BoxFuture};
 use parking_lot::Mutex;
@@ -119,7 +117,7 @@ mod tests {
         },
     };
 
-    use ancho_common::rpc;
+    use ancho_core::rpc;
     use ancho_macros::async_trait;
     use ancho_proto::v1::{
         GetResult,

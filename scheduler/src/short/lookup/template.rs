@@ -1,11 +1,11 @@
 //! What the ordinary planner makes of a shape, and the values that a statement gives it.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_core::{
     error::Result,
     sql_text::{List, Shape, Text},
 };
-use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_frontend::{request::RequestContext, split::encoded_bytes};
 use ancho_planner::{
     catalog::postgres::with_origins,

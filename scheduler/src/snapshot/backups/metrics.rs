@@ -1,12 +1,12 @@
 //! Gauges for the lag of journals, tables with one copy and the number of partitions. Every scheduler takes them from the replicated state.
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_common::{clock::now_ms, recorder::show_tables};
 use ancho_control::{
     raft::RaftNode,
     refresh,
     state::{ClusterState, is_internal_schema},
 };
+use ancho_core::{clock::now_ms, recorder::show_tables};
 use metrics::{Unit, describe_gauge, gauge};
 
 const LAG: &str = "ancho_journal_lag_seconds";

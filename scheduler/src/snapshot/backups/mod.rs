@@ -13,17 +13,17 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
-    clock::now_ms,
-    duty::{Wakeups, fail_on_panic},
-    error::Result,
-    ids::TableId,
-    plan::channels::Channels,
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{BackupChange, ClusterState, Command, NewBackup},
 };
+use ancho_core::{
+    clock::now_ms,
+    duty::{Wakeups, fail_on_panic},
+    error::Result,
+    ids::TableId,
+};
+use ancho_exec::plan::channels::Channels;
 use tokio::{
     task::{Id, JoinSet},
     time::{Duration, Instant, sleep, sleep_until, timeout_at},

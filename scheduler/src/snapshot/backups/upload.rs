@@ -5,10 +5,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_control::{
+    sessions::unserved,
+    state::{ClusterState, NewBackup, Partition, Table},
+};
+use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, TableId, WriteId},
-    plan::channels::Channels,
     release::ClusterVersion,
     snapshot::{
         SnapshotLocation, StoredObject,
@@ -16,10 +19,7 @@ use ancho_common::{
         names,
     },
 };
-use ancho_control::{
-    sessions::unserved,
-    state::{ClusterState, NewBackup, Partition, Table},
-};
+use ancho_exec::plan::channels::Channels;
 use ancho_proto::v1;
 use futures::{StreamExt, future::join_all, stream};
 use parking_lot::Mutex;

@@ -1,11 +1,11 @@
 //! The leader's duty that removes emptied partitions by value, so that a sliding window never reaches their limit.
 use std::time::Duration;
 
-use ancho_common::{clock::now_ms, error::Result, ids::PartitionId, snapshot::names};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, Table},
 };
+use ancho_core::{clock::now_ms, error::Result, ids::PartitionId, snapshot::names};
 
 use super::Segment;
 use crate::write::Writer;

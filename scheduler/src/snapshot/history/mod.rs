@@ -19,19 +19,19 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
-    clock::now_ms,
-    error::Result,
-    ids::{PartitionId, TableId},
-    release::ClusterVersion,
-    snapshot::{SnapshotStore, names},
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{
         ClusterState, Command,
         undo::{Queue, UndoChange},
     },
+};
+use ancho_core::{
+    clock::now_ms,
+    error::Result,
+    ids::{PartitionId, TableId},
+    release::ClusterVersion,
+    snapshot::{SnapshotStore, names},
 };
 use futures::{StreamExt, stream};
 

@@ -5,14 +5,14 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    ids::PartitionId,
-    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, names, pack, store::Listed},
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, Journal, Table, undo::UndoChange},
+};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    ids::PartitionId,
+    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, names, pack, store::Listed},
 };
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep};
@@ -281,8 +281,8 @@ async fn keys_of(
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::release::ClusterVersion;
     use ancho_control::state::testing::new_table;
+    use ancho_core::release::ClusterVersion;
     use uuid::Uuid;
 
     use super::*;

@@ -9,7 +9,8 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
     error::{ErrorKind, Result},
     holds::{PREPARED_CALL, PreparedWrite},
     ids::{PartitionId, TableId, WriteId},
@@ -20,7 +21,6 @@ use ancho_common::{
         store::Listed,
     },
 };
-use ancho_control::state::{ClusterState, Table};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;

@@ -1,21 +1,21 @@
 //! Finds a table at a point in the history of its journals.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    error::{Error, Result},
-    ids::PartitionId,
-    plan::{
-        difference_call::StoredPart,
-        snapshot_scan::{SnapshotPart, SnapshotSource},
-    },
-    snapshot::{SetPartition, SnapshotLocation, SnapshotStore, head::before, names},
-};
 use ancho_control::{
     sessions::stored::replayed,
     state::{
         ClusterState, Journal, Table,
         undo::{Point, Run, Span, Stamp},
     },
+};
+use ancho_core::{
+    error::{Error, Result},
+    ids::PartitionId,
+    snapshot::{SetPartition, SnapshotLocation, SnapshotStore, head::before, names},
+};
+use ancho_exec::plan::{
+    difference_call::StoredPart,
+    snapshot_scan::{SnapshotPart, SnapshotSource},
 };
 use ancho_planner::catalog::published::PublishedTable;
 use arrow::datatypes::SchemaRef;

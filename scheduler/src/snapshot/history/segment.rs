@@ -4,11 +4,11 @@
 //! Segments may overlap. They hold only keys relative to their location, so a store can be copied.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::undo::{Run, Stamp};
+use ancho_core::{
     error::{Error, Result},
     snapshot::{SnapshotStore, newer},
 };
-use ancho_control::state::undo::{Run, Stamp};
 use serde::{Deserialize, Serialize};
 
 const FORMAT: u32 = 1;

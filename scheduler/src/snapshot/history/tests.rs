@@ -1,16 +1,16 @@
 //! Reading the history, and what the clean-up keeps of it.
 use std::{collections::BTreeMap, time::UNIX_EPOCH};
 
-use ancho_common::{
-    error::ErrorKind,
-    ids::{RequestId, WriteId},
-    release::ClusterVersion,
-    snapshot::{SnapshotLocation, StoredObject, head::GRACE},
-};
 use ancho_control::state::{
     Checkpoint, NewTable, Request, StagedPart, TableName, Uploaded,
     testing::{Cluster, new_table, write},
     undo::Point,
+};
+use ancho_core::{
+    error::ErrorKind,
+    ids::{RequestId, WriteId},
+    release::ClusterVersion,
+    snapshot::{SnapshotLocation, StoredObject, head::GRACE},
 };
 use uuid::Uuid;
 

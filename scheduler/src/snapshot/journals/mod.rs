@@ -16,16 +16,16 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
-    error::{Error, Result},
-    ids::PartitionId,
-    plan::channels::Channels,
-    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names, pack},
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{Checkpoint, ClusterState, Command, Journal, JournalEntry, Table},
 };
+use ancho_core::{
+    error::{Error, Result},
+    ids::PartitionId,
+    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names, pack},
+};
+use ancho_exec::plan::channels::Channels;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 

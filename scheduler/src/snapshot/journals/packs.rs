@@ -8,12 +8,12 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Journal, Table};
+use ancho_core::{
     error::Result,
     ids::PartitionId,
     snapshot::{head::before, names, pack},
 };
-use ancho_control::state::{ClusterState, Journal, Table};
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 
@@ -182,16 +182,16 @@ fn fingerprint(tables: &[&Arc<Table>]) -> u64 {
 mod tests {
     use std::time::{Duration, UNIX_EPOCH};
 
-    use ancho_common::{
-        clock::now_ms,
-        ids::{RequestId, TableId, WriteId},
-        release::ClusterVersion,
-        snapshot::{SnapshotLocation, StoredObject, head::GRACE, pack::PackWriter},
-    };
     use ancho_control::state::{
         Checkpoint, Command, NewTable, Request, TableName, Uploaded,
         testing::{Cluster, new_table, write},
         undo::UndoChange,
+    };
+    use ancho_core::{
+        clock::now_ms,
+        ids::{RequestId, TableId, WriteId},
+        release::ClusterVersion,
+        snapshot::{SnapshotLocation, StoredObject, head::GRACE, pack::PackWriter},
     };
     use serde_json::json;
     use uuid::Uuid;

@@ -6,12 +6,12 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Journal, undo::Stamp};
+use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, TableId},
     snapshot::{SnapshotStore, head::before, names, store::Listed},
 };
-use ancho_control::state::{ClusterState, Journal, undo::Stamp};
 use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 

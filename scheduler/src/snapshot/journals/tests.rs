@@ -1,9 +1,9 @@
 //! What the clean-up keeps of journals, and what it asks of the store.
-use ancho_common::{error::ErrorKind, ids::WriteId, release::ClusterVersion};
 use ancho_control::state::{
     NewTable,
     testing::{Cluster, new_table, write},
 };
+use ancho_core::{error::ErrorKind, ids::WriteId, release::ClusterVersion};
 use uuid::Uuid;
 
 use super::*;

@@ -1,7 +1,13 @@
 //! Changes that rewrite every row. The rows go into a pending table, which takes the table's place with the commit.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, NewTable, Table,
+    definitions::Step,
+    lookup::existing,
+    swap::{COPY_OF, TableSwap},
+};
+use ancho_core::{
     alter::{ColumnChange, visible},
     dialect::SqlDialect,
     error::{Condition, Error, Refinement, Result},
@@ -9,12 +15,6 @@ use ancho_common::{
     release::ClusterVersion,
     sql_text::quoted_identifier,
     table_options::cold::is_of_cold_tier,
-};
-use ancho_control::state::{
-    ClusterState, NewTable, Table,
-    definitions::Step,
-    lookup::existing,
-    swap::{COPY_OF, TableSwap},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, catalog::definition::new_table};

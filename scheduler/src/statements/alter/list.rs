@@ -1,6 +1,6 @@
 //! Reads the list of an `ALTER TABLE`, in which PostgreSQL has more actions than sqlparser knows.
-use ancho_common::error::{Error, Result};
 use ancho_control::state::policies::PolicyAction;
+use ancho_core::error::{Error, Result};
 use ancho_sql::parse::statement::{standard, takes};
 use datafusion::{
     logical_expr::sqlparser::{

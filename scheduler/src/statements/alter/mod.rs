@@ -22,13 +22,13 @@ mod views;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Command, ObjectChange, Table, TableName, definitions::Step, policies::PolicyChange,
+};
+use ancho_core::{
     error::{Error, ErrorKind, Refinement, Result},
     release::ClusterVersion,
     sql_text::Text,
-};
-use ancho_control::state::{
-    ClusterState, Command, ObjectChange, Table, TableName, definitions::Step, policies::PolicyChange,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{federation::check_stores_rows, names::Names, object_name};

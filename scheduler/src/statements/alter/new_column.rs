@@ -1,14 +1,14 @@
 //! Plans `ADD COLUMN`. A column in which all stored rows get the same value needs no rewrite; any other must be filled.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Command, Constraint, Table};
+use ancho_core::{
     alter::{ColumnChange, visible},
     dialect::{SqlDialect, folded},
     error::{Error, Result},
     ids::WriteId,
     release::ClusterVersion,
 };
-use ancho_control::state::{ClusterState, Command, Constraint, Table};
 use arrow::{array::Array, datatypes::Field};
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::ColumnOption};
 use futures::FutureExt;

@@ -1,9 +1,9 @@
 //! `ALTER TABLE … SET (option = value)`.
-use ancho_common::{
+use ancho_control::state::{Command, Table, alter::adjusted};
+use ancho_core::{
     error::{Error, Result},
     table_options::{Alter, OptionSpec, check_table_option},
 };
-use ancho_control::state::{Command, Table, alter::adjusted};
 use ancho_planner::catalog::aggregates::check_filters;
 use datafusion::{
     execution::SessionState,

@@ -1,9 +1,9 @@
 //! The actions of an `ALTER TABLE`, read from its syntax tree.
-use ancho_common::{
+use ancho_control::state::{Table, policies::PolicyAction};
+use ancho_core::{
     dialect::folded,
     error::{Error, Result},
 };
-use ancho_control::state::{Table, policies::PolicyAction};
 use ancho_sql::parse::alter_table::{ALTERATION, COLLATION, CONSTRAINT};
 use datafusion::logical_expr::sqlparser::ast::{
     self, AlterColumnOperation, AlterTableOperation, ColumnDef, ColumnOption, ConstraintCharacteristics,
@@ -119,7 +119,7 @@ pub(super) fn not_supported() -> Error {
 /// Checks that actions can be in one statement.
 pub(super) fn check_list(actions: &[Action]) -> Result<()> {
     if actions.len() > MAX_ACTIONS {
-        return Err(ancho_common::limits::too_large(format!("ALTER TABLE may list {MAX_ACTIONS} changes")));
+        return Err(ancho_core::limits::too_large(format!("ALTER TABLE may list {MAX_ACTIONS} changes")));
     }
     if actions.len() > 1 && actions.iter().any(|action| matches!(action, Action::ClusterBy(_) | Action::RenameTable(_)))
     {

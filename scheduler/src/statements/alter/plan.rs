@@ -3,7 +3,12 @@
 //! Each action is planned as a command on the table that the earlier ones leave, and then the commands are merged.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Command, ConstraintKind, GenerationChange, KEY_NAME, Table,
+    alter::keeps_values,
+    details::{Details, IndexForm},
+};
+use ancho_core::{
     alter::{ColumnChange, check_visible_name},
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
@@ -11,11 +16,6 @@ use ancho_common::{
     partition::Partitioner,
     release::ClusterVersion,
     table_options::TableOptions,
-};
-use ancho_control::state::{
-    ClusterState, Command, ConstraintKind, GenerationChange, KEY_NAME, Table,
-    alter::keeps_values,
-    details::{Details, IndexForm},
 };
 use ancho_planner::catalog::aggregates::check_filters;
 use arrow::datatypes::Field;

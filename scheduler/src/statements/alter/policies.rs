@@ -1,9 +1,9 @@
 //! The changes of columns that row policies depend on.
-use ancho_common::{
+use ancho_control::state::{ClusterState, TableName};
+use ancho_core::{
     dialect::folded,
     error::{Error, Refinement, Result},
 };
-use ancho_control::state::{ClusterState, TableName};
 use ancho_frontend::caller::Caller;
 use datafusion::logical_expr::sqlparser::ast::DropBehavior;
 

@@ -4,13 +4,13 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{Command, ConstraintChange, Schema, Table};
+use ancho_core::{
     alter::ColumnChange,
     error::{Error, Result},
     partition::PartitionSpec,
     table_options::{INDEXES, index_list},
 };
-use ancho_control::state::{Command, ConstraintChange, Schema, Table};
 use arrow::datatypes::{Field, Schema as ArrowSchema};
 use datafusion::{logical_expr::sqlparser::ast::Expr, scalar::ScalarValue};
 

@@ -1,7 +1,7 @@
 //! The type that `ALTER COLUMN … TYPE` means when it gives a struct one more field.
 use std::sync::Arc;
 
-use ancho_common::{alter::added_field, convert::type_name};
+use ancho_core::{alter::added_field, convert::type_name};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema};
 
 /// The written column, in which the fields that exist keep their stored types. SQL has one name for several Arrow

@@ -1,7 +1,8 @@
 //! Plans `ALTER COLUMN … TYPE`. A type that holds all stored values as they are needs no rewrite.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     alter::{ColumnChange, added_field, widens},
     calendar::precision::Precision,
     convert::type_name,
@@ -12,7 +13,6 @@ use ancho_common::{
     text_types::{MarkedType, TextType},
     walk::walk_expressions,
 };
-use ancho_control::state::ClusterState;
 use ancho_planner::catalog::definition::stored_type;
 use arrow::datatypes::{DataType, Field};
 use datafusion::{

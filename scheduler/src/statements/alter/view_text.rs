@@ -3,13 +3,13 @@
 //! The rest of the text stays as it was written, and the view keeps the names of its columns.
 use std::{collections::BTreeSet, ops::ControlFlow};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, TEMPORARY_SCHEMA, Table, TableName, View};
+use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Error, Result},
     sql_text::{Kind, Scanner},
     walk::{Walk, walk_expressions},
 };
-use ancho_control::state::{ClusterState, TEMPORARY_SCHEMA, Table, TableName, View};
 use ancho_planner::catalog::{DEFAULT_SCHEMA, names::Names, views::ViewQuery};
 use ancho_sql::parse::{as_of, statement::standard};
 use datafusion::{
@@ -129,7 +129,7 @@ impl<'a> Query<'a> {
 
     /// How often the text has a name, in any role.
     fn count(&self, name: &str) -> usize {
-        let quoted = ancho_common::sql_text::quoted_identifier(name);
+        let quoted = ancho_core::sql_text::quoted_identifier(name);
         let tokens = Scanner::DEFAULT.tokens(&self.view.sql);
         tokens
             .filter(|token| token.text == quoted || (token.kind == Kind::Word && token.text.to_lowercase() == name))
@@ -242,7 +242,7 @@ pub(super) fn with_column(
     };
     let sources = query.reading(&table.name);
     let needs_all = takes_all || sources.iter().any(|source| source.renames_columns);
-    let columns = ancho_common::alter::visible(&table.schema.0);
+    let columns = ancho_core::alter::visible(&table.schema.0);
     let columns = columns.fields().iter().map(|field| field.name());
     let items: Vec<String> =
         columns.filter(|column| needs_all || *column == name || query.count(column) > 0).map(item).collect();

@@ -2,15 +2,15 @@
 //! `postgresql` they follow a rename, and keep a column from being converted.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Command, DropBehavior, KEY_NAME, ObjectChange, Schema, Table, TableName, View, definitions::Step,
+};
+use ancho_core::{
     alter::ColumnChange,
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
     release::ClusterVersion,
     spec::query::StoredQuery,
-};
-use ancho_control::state::{
-    ClusterState, Command, DropBehavior, KEY_NAME, ObjectChange, Schema, Table, TableName, View, definitions::Step,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{

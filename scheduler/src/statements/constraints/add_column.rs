@@ -4,17 +4,17 @@
 //! clients do not see, and then renamed. The leader removes working columns that nobody fills.
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{ClusterState, Command, CommentTarget, ObjectChange, Table, TableName},
+};
+use ancho_core::{
     alter::{ColumnChange, is_working_name},
     dialect::folded,
     duty::Wakeups,
     error::{Error, Result},
     ids::TableId,
     release::ClusterVersion,
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{ClusterState, Command, CommentTarget, ObjectChange, Table, TableName},
 };
 use ancho_frontend::caller::Caller;
 use datafusion::logical_expr::sqlparser::ast::ColumnDef;

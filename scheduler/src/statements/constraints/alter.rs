@@ -1,16 +1,16 @@
 //! Changes of a table's defaults, constraints and index names that are one entry of the log.
 use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Command, ConstraintChange, ConstraintKind, Generation, GenerationChange, Table, check_layout,
+    lookup::still_loading,
+};
+use ancho_core::{
     alter::ColumnChange,
     error::{Condition, Error, Refinement, Result},
     ids::WriteId,
     release::ClusterVersion,
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
-};
-use ancho_control::state::{
-    ClusterState, Command, ConstraintChange, ConstraintKind, Generation, GenerationChange, Table, check_layout,
-    lookup::still_loading,
 };
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::Expr as SqlExpr};
 

@@ -1,7 +1,11 @@
 //! Takes defaults and constraints out of a statement, and checks them against the table.
 use std::{borrow::Cow, mem, ops::ControlFlow, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{
+    Constraint, ConstraintKind, Constraints, GeneratedColumn, Generation, Identity, MAX_NAME_BYTES, NewTable, Table,
+    TableName,
+};
+use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
     partition::{PartitionSpec, Partitioner},
@@ -10,10 +14,6 @@ use ancho_common::{
     text_types::MarkedType,
     tree::Tree,
     walk::{walk_expressions, walk_expressions_mut},
-};
-use ancho_control::state::{
-    Constraint, ConstraintKind, Constraints, GeneratedColumn, Generation, Identity, MAX_NAME_BYTES, NewTable, Table,
-    TableName,
 };
 use ancho_planner::{catalog::session_functions, distribute::topology::Topology};
 use ancho_sql::passes::locate_in_row;

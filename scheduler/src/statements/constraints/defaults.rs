@@ -1,13 +1,13 @@
 //! The default values of columns that a write leaves out.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     convert::match_names,
     dialect::SqlDialect,
     error::{Error, Result},
     text_types::{MarkedType, normalized},
 };
-use ancho_control::state::Table;
 use arrow::{
     array::{ArrayRef, RecordBatch, new_null_array},
     datatypes::{DataType, Field, FieldRef, Schema},

@@ -1,12 +1,12 @@
 //! Declares foreign keys, which are listed but not enforced.
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, ForeignKey, MAX_NAME_BYTES, Table, TableName, definitions::Step, lookup::existing,
+};
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Refinement, Result},
     ids::TableId,
     release::ClusterVersion,
-};
-use ancho_control::state::{
-    ClusterState, ForeignKey, MAX_NAME_BYTES, Table, TableName, definitions::Step, lookup::existing,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_name;

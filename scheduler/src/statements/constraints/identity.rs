@@ -1,7 +1,8 @@
 //! Identity columns in DDL: their options, their text, and `ALTER COLUMN`.
-use ancho_common::error::{Condition, Error, Refinement, Result};
 use ancho_control::state::{GenerationChange, Identity, IdentityKind, Sequence, Table};
-use ancho_sql::{ignored::note, parse::identity::BEFORE_NAME};
+use ancho_core::error::{Condition, Error, Refinement, Result};
+use ancho_core::ignored::note;
+use ancho_sql::parse::identity::BEFORE_NAME;
 use arrow::datatypes::Field;
 use datafusion::logical_expr::sqlparser::ast::{GeneratedAs, SequenceOptions};
 

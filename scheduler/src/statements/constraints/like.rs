@@ -1,11 +1,11 @@
 //! `CREATE TABLE c (LIKE u [INCLUDING …])`, and the definitions of columns and constraints as text.
-use ancho_common::{
+use ancho_control::state::{ClusterState, ConstraintKind, Table, lookup::existing};
+use ancho_core::{
     alter::visible,
     dialect::SqlDialect,
     error::{Error, Result},
     table_options::{INDEXES, TableOptions, index_list},
 };
-use ancho_control::state::{ClusterState, ConstraintKind, Table, lookup::existing};
 use ancho_planner::catalog::object_name;
 use ancho_sql::parse::{
     like::{ALL, CHECKS, DEFAULTS, GENERATED, IDENTITY, KEYS, MARKER, STORAGE},

@@ -1,10 +1,10 @@
 //! The statements that find a constraint of any kind by its name: `RENAME CONSTRAINT` and `SET CONSTRAINTS`.
-use ancho_common::{
+use ancho_control::state::{ClusterState, Command, ForeignKey, KEY_NAME, Table, TableName, definitions::Step};
+use ancho_core::{
     error::{Error, Refinement, Result},
     ids::TableId,
     release::ClusterVersion,
 };
-use ancho_control::state::{ClusterState, Command, ForeignKey, KEY_NAME, Table, TableName, definitions::Step};
 use ancho_frontend::caller::Caller;
 use futures::FutureExt;
 

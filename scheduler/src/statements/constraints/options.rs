@@ -1,13 +1,13 @@
 //! The options of a column in `CREATE TABLE` and `ADD COLUMN`. Each has its effect, a notice that it has none, or an error.
 use std::mem;
 
-use ancho_common::{
+use ancho_control::state::{Identity, IdentityKind, MAX_COMMENT_BYTES};
+use ancho_core::ignored::note;
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     limits::too_large,
 };
-use ancho_control::state::{Identity, IdentityKind, MAX_COMMENT_BYTES};
-use ancho_sql::ignored::note;
 use datafusion::logical_expr::sqlparser::{
     ast::{
         ColumnDef, ColumnOption, ColumnOptionDef, DataType, GeneratedExpressionMode, IdentityPropertyFormatKind,

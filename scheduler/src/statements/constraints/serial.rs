@@ -1,14 +1,14 @@
 //! The sequences of a table's columns: each changed definition is completed here, before it is proposed.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    dialect::SqlDialect,
-    error::{Condition, Error, Result},
-    release::ClusterVersion,
-};
 use ancho_control::state::{
     CONSTRAINTS, ClusterState, Constraints, CounterKey, FoundSequence, GENERATION, Generation, GenerationChange,
     Identity, IdentityKind, NamedSequence, NewTable, Sequence, Table, TableName,
+};
+use ancho_core::{
+    dialect::SqlDialect,
+    error::{Condition, Error, Result},
+    release::ClusterVersion,
 };
 use arrow::datatypes::{DataType, Field, Schema};
 use uuid::Uuid;

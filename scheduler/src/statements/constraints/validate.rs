@@ -5,11 +5,11 @@
 //! its commit fails if a concurrent write might violate the constraint.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Command, Constraint, ConstraintChange, ConstraintKind, Table};
+use ancho_core::{
     error::{Error, Refinement, Result},
     ids::TableId,
 };
-use ancho_control::state::{ClusterState, Command, Constraint, ConstraintChange, ConstraintKind, Table};
 use ancho_frontend::caller::Caller;
 use ancho_planner::options::PlanOptions;
 use futures::FutureExt;

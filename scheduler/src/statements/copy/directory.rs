@@ -1,13 +1,14 @@
 //! `COPY … TO` a directory. The scheduler removes the files of failed attempts, and writes the manifest last.
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     compute::network,
     error::{Error, Result},
     object_stores::{NewFile, open_store, store_error},
-    plan::file_write::{FileTarget, HiveLayout, WrittenFile, decode_written},
     spec::source::{Location, ReadOptions, SourceSpec},
 };
+use ancho_exec::plan::file_write::{FileTarget, WrittenFile, decode_written};
+use ancho_files::write::HiveLayout;
 use ancho_planner::{attempt::Attempt, file_write::writing_files, refusal::PlanResult, write::is_sorted};
 use arrow::datatypes::SchemaRef;
 use datafusion::{

@@ -1,19 +1,19 @@
 //! Rows of files into a table, as one `INSERT`.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_connectors::file::{first_null, notes};
+use ancho_control::state::Table;
+use ancho_core::{
     alter::visible,
     dialect::folded,
     error::{Condition, Error, ErrorKind, Result},
     ids::TableId,
-    spec::Writes,
-    spec::source::{SourceSpec, data_format::Format},
+    spec::{
+        Writes,
+        source::{SourceSpec, data_format::Format},
+    },
 };
-use ancho_connectors::{
-    Columns,
-    file::{first_null, notes},
-};
-use ancho_control::state::Table;
+use ancho_files::Columns;
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{federation::writable, object_name};
 use arrow::datatypes::FieldRef;

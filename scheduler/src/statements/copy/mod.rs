@@ -11,11 +11,11 @@ mod partitioned;
 mod style;
 mod to;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
-    plan::file_write::Style,
     spec::source::{SourceSpec, long_option_name},
 };
+use ancho_files::write::Style;
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::names::Names;
 use ancho_sql::{parse::statement::standard, passes};
@@ -268,7 +268,7 @@ fn word(parser: &mut Parser<'_>) -> Result<String, ParserError> {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::{spec::source::FileFormat, sql_text::Verb};
+    use ancho_core::{spec::source::FileFormat, sql_text::Verb};
 
     use super::*;
 
@@ -300,7 +300,7 @@ mod tests {
         ] {
             assert_eq!(Verb::of(wrong), Verb::Copy);
             let error = Copy::parse(wrong).unwrap_err();
-            assert_eq!(error.kind, ancho_common::error::ErrorKind::Invalid, "{wrong}: {error}");
+            assert_eq!(error.kind, ancho_core::error::ErrorKind::Invalid, "{wrong}: {error}");
         }
         let is_copy = |sql: &str| Verb::of(sql) == Verb::Copy;
         assert!(!is_copy("copying") && !is_copy("select 1") && is_copy(" copy(select 1) to 'x'"));

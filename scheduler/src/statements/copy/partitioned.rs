@@ -1,10 +1,9 @@
 //! `COPY … TO … (partition_by (…))`. The rows arrive sorted by partition, so only one file is open at a time.
 use std::sync::Arc;
 
-use ancho_common::{
-    error::{Error, Result},
-    plan::file_write::{FileTarget, HiveLayout, WrittenFile},
-};
+use ancho_core::error::{Error, Result};
+use ancho_exec::plan::file_write::{FileTarget, WrittenFile};
+use ancho_files::write::HiveLayout;
 use ancho_planner::write::is_sorted;
 use arrow::array::RecordBatch;
 use datafusion::{

@@ -1,9 +1,9 @@
 //! The options and formats that only `COPY … TO` has.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
-    plan::file_write::{Framing, Style},
     spec::source::{SourceSpec, data_format::Format, long_option_name},
 };
+use ancho_files::write::{Framing, Style};
 
 use crate::files;
 

@@ -1,13 +1,13 @@
 //! Rows of a table or a query into one file, or into the files of a directory.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     object_stores::NewFile,
-    plan::file_write::{Style, write_file},
     spec::source::{Compression, ReadOptions, SourceSpec, data_format::Format},
     text_types::TextType,
 };
+use ancho_files::write::{Style, write_file};
 use ancho_frontend::caller::Caller;
 use ancho_planner::attempt::Attempt;
 use ancho_sql::{logical::text_types::of_columns, parse::parse_query, passes::of_query};
@@ -124,7 +124,7 @@ fn write_options(target: &SourceSpec) -> Result<ReadOptions> {
         ("file_extension", options.extension.is_some()),
         ("hive_partitioning_enabled (hive_partitioning)", !options.hive_partitioning),
         ("csv_has_header (header) 'auto'", options.detects_header()),
-        ("an empty csv_quote (quote)", options.csv.quote == ancho_common::source::CsvDialect::NO_QUOTE),
+        ("an empty csv_quote (quote)", options.csv.quote == ancho_core::source::CsvDialect::NO_QUOTE),
         ("csv_null_padding (null_padding)", options.pads_rows()),
         ("csv_skip_footer (skip_footer)", options.footer_lines() > 0),
         ("a list for csv_null (null)", options.more_nulls().next().is_some()),

@@ -3,17 +3,17 @@
 //! The query passes each row's primary key to a function that keeps it in the transaction. The change compares that key.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, lookup::existing};
+use ancho_core::{
     error::{Condition, Error, Refinement, Result},
-    functions::vectorized::views::compact_batch,
     sql_text::{Text, quoted_identifier},
 };
-use ancho_control::state::{ClusterState, Table, lookup::existing};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
     catalog::{effects::Declaration, keys::unique_key, object_name},
     distribute::topology::Topology,
 };
+use ancho_semantics::functions::vectorized::views::compact_batch;
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch, StringArray},
     compute::cast,

@@ -1,12 +1,12 @@
 //! What statements may write to identity and generated columns. The writer computes their values.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{Generation, IdentityKind, Table};
+use ancho_core::{
     error::{Error, Refinement, Result},
-    functions::identity_value,
     tree::Tree,
 };
-use ancho_control::state::{Generation, IdentityKind, Table};
+use ancho_semantics::functions::identity_value;
 use ancho_sql::parse::identity::{SYSTEM_VALUE, USER_VALUE};
 use arrow::datatypes::Field;
 use datafusion::{

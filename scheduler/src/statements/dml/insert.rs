@@ -1,13 +1,13 @@
 //! `INSERT`: its rows with the defaults of the table, and what it does about conflicts.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_core::{
     alter::visible,
     dialect::{SqlDialect, folded},
     error::{Error, Result},
     walk::Walk,
 };
-use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{federation::writable, object_name, policies::WriteRules},

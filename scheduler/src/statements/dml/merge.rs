@@ -1,10 +1,11 @@
 //! `MERGE`: the join of target and source, and for each of its rows the first clause that applies.
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     alter::visible,
     error::{Error, Result},
-    plan::{changes::NEW_COLUMN, row_ids},
+    row_ids,
 };
-use ancho_control::state::Table;
+use ancho_exec::plan::changes::NEW_COLUMN;
 use ancho_planner::catalog::policies::{MAY_DELETE, MAY_UPDATE};
 use ancho_sql::parse::spellings::NOTHING;
 use arrow::datatypes::DataType;

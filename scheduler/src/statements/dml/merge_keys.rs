@@ -1,6 +1,6 @@
 //! The keys that the constant source of a `MERGE` fixes, so that only their partitions of the target are read.
-use ancho_common::{dialect::folded, text_types::TextType};
 use ancho_control::state::Table;
+use ancho_core::{dialect::folded, text_types::TextType};
 use arrow::datatypes::{DataType, Field};
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, Expr as SqlExpr, Ident, Merge, SelectItem, SetExpr, TableFactor, Value,

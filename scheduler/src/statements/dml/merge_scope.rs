@@ -2,11 +2,11 @@
 //! MATCHED BY SOURCE`. Both are computed over the join, where the name may be ambiguous.
 use std::{collections::HashSet, ops::ControlFlow, ptr};
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     dialect::folded,
     walk::{Walk, walk_expressions},
 };
-use ancho_control::state::Table;
 use ancho_sql::passes::{bare_unit, lambda_of};
 use datafusion::logical_expr::sqlparser::ast::{
     AccessExpr, Expr, Function, Ident, Merge, MergeAction, MergeClauseKind, MergeInsertKind, Query, SetExpr,

@@ -1,5 +1,5 @@
 //! Binds a change's query, and restates its errors in terms of the statement that the client wrote.
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
 };

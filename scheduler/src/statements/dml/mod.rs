@@ -23,17 +23,15 @@ mod written;
 
 use std::{fmt::Display, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{Table, TableName};
+use ancho_core::{
     dialect::{folded, quoted},
     error::{Condition, Error, Result},
-    plan::{
-        changes::{NEW_COLUMN, WriteForm},
-        row_ids,
-    },
+    row_ids,
     sql_text::quoted_identifier,
     tree::Tree,
 };
-use ancho_control::state::{Table, TableName};
+use ancho_exec::plan::changes::{NEW_COLUMN, WriteForm};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{CATALOG, object_name, policies::WriteRules, rows_schema},

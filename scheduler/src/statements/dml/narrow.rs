@@ -1,12 +1,9 @@
 //! An `UPDATE` or `MERGE` that reads and sends only the columns that it assigns. The owners have the others.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
-    error::Result,
-    plan::changes::{UpdateForm, WriteForm},
-    release::ClusterVersion,
-};
 use ancho_control::state::{ClusterState, Table};
+use ancho_core::{error::Result, release::ClusterVersion};
+use ancho_exec::plan::changes::{UpdateForm, WriteForm};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
     attempt::Attempt, catalog::policies::WriteRules, distribute::topology::Topology, refusal::PlanResult,

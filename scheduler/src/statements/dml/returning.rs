@@ -1,5 +1,5 @@
 //! `RETURNING`: a query over the rows that a statement writes or deletes.
-use ancho_common::error::{Condition, Error, Result};
+use ancho_core::error::{Condition, Error, Result};
 use ancho_planner::attempt::Attempt;
 use ancho_sql::parse::parse_query;
 use arrow::array::RecordBatch;
@@ -35,7 +35,7 @@ pub(super) async fn plan(
     rows: RecordBatch,
     parameters: Option<&RecordBatch>,
 ) -> Result<LogicalPlan> {
-    let shown = ancho_common::alter::visible(rows.schema_ref()).fields().len();
+    let shown = ancho_core::alter::visible(rows.schema_ref()).fields().len();
     let rows = rows.project(&Vec::from_iter(0..shown))?;
     let plan = plan_over(attempt.session(), Box::new(query.clone()), rows, parameters).await.map_err(explained)?;
     let mut below = &plan;

@@ -4,15 +4,15 @@
 //! before the commit, so that its errors change nothing, and its result is handed over after the commit.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
     error::{Condition, Error, Result},
-    functions::vectorized::views::compact_batch,
-    plan::changes::WriteForm,
     spec::{Writes, settings::keeps_repeats},
 };
-use ancho_control::state::{ClusterState, Table};
+use ancho_exec::plan::changes::WriteForm;
 use ancho_frontend::{caller::Caller, split::encoded_bytes};
 use ancho_planner::{attempt::Attempt, catalog::postgres::with_origins, refusal::PlanResult};
+use ancho_semantics::functions::vectorized::views::compact_batch;
 use ancho_sql::logical::parameters::without_aliased;
 use arrow::{
     array::{RecordBatch, UInt64Array},

@@ -1,8 +1,8 @@
 //! `t.ctid = u.ctid`, by which ORMs join the target of an `UPDATE` or `DELETE` to a second reference to its table.
 //!
 //! Rows store no `ctid`. But both references read the same commits, so they are at the same row just if its key is equal.
-use ancho_common::error::{Error, Result};
 use ancho_control::state::Table;
+use ancho_core::error::{Error, Result};
 use ancho_planner::catalog::{keys::unique_key, object_name};
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, Expr, Ident, Query, SetExpr, Spanned, TableFactor, TableWithJoins,

@@ -1,7 +1,7 @@
 //! Puts the expressions that a client wrote into a query that is built as text, so that they keep their positions.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     walk::{Walk, walk_expressions_mut},
 };

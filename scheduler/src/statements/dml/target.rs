@@ -1,12 +1,12 @@
 //! The table that a statement changes, as a relation of a query that names its rows.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_control::state::{Table, TableName};
+use ancho_core::{
     error::{Error, Result},
-    plan::row_ids,
+    row_ids,
     walk::walk_expressions_mut,
 };
-use ancho_control::state::{Table, TableName};
 use ancho_planner::catalog::{CATALOG, object_name, rows_schema};
 use ancho_sql::parse::parse_query;
 use datafusion::logical_expr::sqlparser::ast::{

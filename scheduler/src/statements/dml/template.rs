@@ -3,8 +3,8 @@
 //! The casts are planned in a session, once for each pair of types, so they mean what they mean in any statement.
 use std::sync::Arc;
 
-use ancho_common::{dialect::SqlDialect, error::Result, text_types::normalized};
 use ancho_control::state::TableName;
+use ancho_core::{dialect::SqlDialect, error::Result, text_types::normalized};
 use ancho_sql::dialect::assigned;
 use arrow::{
     array::{Array, ArrayRef, RecordBatch, RecordBatchOptions},

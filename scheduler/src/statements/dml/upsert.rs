@@ -4,18 +4,16 @@
 //! key, and the statement runs again.
 use std::{collections::BTreeSet, mem, ops::ControlFlow, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ConstraintKind, Table, policies::PolicyCommand};
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Refinement, Result},
-    plan::{
-        changes::{NEW_COLUMN, WriteForm},
-        row_ids,
-    },
+    row_ids,
     spec::{Writes, settings::keeps_repeats},
     tree::Tree,
     walk::{Walk, walk_expressions_mut},
 };
-use ancho_control::state::{ConstraintKind, Table, policies::PolicyCommand};
+use ancho_exec::plan::changes::{NEW_COLUMN, WriteForm};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{ROWS_SCHEMA, policies::WriteRules},

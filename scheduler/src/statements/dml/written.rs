@@ -1,5 +1,5 @@
 //! A change as the client wrote it, for authorization.
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use ancho_sql::parse::parse_query;
 use datafusion::logical_expr::sqlparser::ast::{SetExpr, Statement as Sql};
 

@@ -4,14 +4,6 @@ mod places;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
-    dialect::SqlDialect,
-    error::{Condition, Error, Refinement, Result},
-    postgres::PgType,
-    release::ClusterVersion,
-    sql_text::quoted_identifier,
-    text_types::ENUM_SCHEMA,
-};
 use ancho_control::{
     raft::submit::propose_any,
     state::{
@@ -19,6 +11,14 @@ use ancho_control::{
         definitions::Step,
         functions::{Function, FunctionChange, Signature, no_function},
     },
+};
+use ancho_core::{
+    dialect::SqlDialect,
+    error::{Condition, Error, Refinement, Result},
+    postgres::PgType,
+    release::ClusterVersion,
+    sql_text::quoted_identifier,
+    text_types::ENUM_SCHEMA,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{

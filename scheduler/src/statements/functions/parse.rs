@@ -1,20 +1,18 @@
 //! Reads `CREATE FUNCTION` and `DROP FUNCTION`.
 use std::collections::HashSet;
 
-use ancho_common::{
+use ancho_control::state::functions::{
+    Bindings, Function, FunctionType, MAX_FUNCTION_BYTES, Parameter, Volatility, bad_function,
+};
+use ancho_core::ignored::note;
+use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Culprit, Error, Result},
     limits::too_large,
     sql_text::{Text, Verb, position_of, significant},
 };
-use ancho_control::state::functions::{
-    Bindings, Function, FunctionType, MAX_FUNCTION_BYTES, Parameter, Volatility, bad_function,
-};
 use ancho_planner::catalog::{functions::FunctionName, names::Names, object_name, scope::Scope};
-use ancho_sql::{
-    ignored::note,
-    parse::statement::{after_keywords, end, expect, takes},
-};
+use ancho_sql::parse::statement::{after_keywords, end, expect, takes};
 use datafusion::logical_expr::sqlparser::{
     ast::{DataType, ExactNumberInfo},
     parser::Parser,
@@ -291,7 +289,7 @@ mod tests {
             parsed(&format!("{head}{}'", "x".repeat(bytes - head.len() - 1)))
         };
         of_size(32 << 10).unwrap();
-        assert!(of_size((32 << 10) + 1).unwrap_err().has_condition(ancho_common::error::Condition::LimitExceeded));
+        assert!(of_size((32 << 10) + 1).unwrap_err().has_condition(ancho_core::error::Condition::LimitExceeded));
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! Where the types and the body of a function stand in its `CREATE FUNCTION`.
-use ancho_common::{
+use ancho_core::{
     error::{Culprit, Error},
     sql_text::{Text, position_of},
 };

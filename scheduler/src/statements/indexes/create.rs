@@ -1,7 +1,13 @@
 //! `CREATE INDEX` in PostgreSQL's grammar.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Command, ConstraintChange, Table, TableName,
+    alter::adjusted,
+    details::{BTREE, Expression, IndexForm, Key, METHODS},
+    lookup::existing,
+};
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Refinement, Result},
     ignored::note,
@@ -9,12 +15,6 @@ use ancho_common::{
     sql_text::quoted_identifier,
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
     walk::walk_expressions_mut,
-};
-use ancho_control::state::{
-    ClusterState, Command, ConstraintChange, Table, TableName,
-    alter::adjusted,
-    details::{BTREE, Expression, IndexForm, Key, METHODS},
-    lookup::existing,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{federation::check_stores_rows, names::Names, object_name};
@@ -119,7 +119,7 @@ impl CreateIndex {
         let state = engine.state().await?;
         let table = existing(&state, &self.table).map_err(|error| error.at(self.span))?;
         check_stores_rows(&table)?;
-        let shown = ancho_common::alter::visible(&table.schema.0);
+        let shown = ancho_core::alter::visible(&table.schema.0);
         let is_missing = |column: &&Ident| shown.column_with_name(&folded(column)).is_none();
         if let Some(column) = self.columns.iter().find(is_missing) {
             let error = Error::invalid(format!("column {} of table {} does not exist", folded(column), table.name));

@@ -1,9 +1,9 @@
 //! What a definition declares only for a dump to give back: the collations of columns, and the `INCLUDE` of keys.
-use ancho_common::{
+use ancho_control::state::details::Included;
+use ancho_core::{
     dialect::{SqlDialect, folded},
     sql_text::{Token, significant},
 };
-use ancho_control::state::details::Included;
 use datafusion::logical_expr::sqlparser::ast::{ColumnDef, ColumnOption};
 
 /// Other dialects have names that PostgreSQL would not know.

@@ -5,14 +5,14 @@ pub(super) mod tuning;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Command, ConstraintChange, MAX_COMMENT_BYTES, Table, TableName, details::IndexForm, lookup::existing,
+};
+use ancho_core::{
     error::{Error, Refinement, Result},
     ignored::note,
     limits::too_large,
     sql_text::{Text, significant},
-};
-use ancho_control::state::{
-    ClusterState, Command, ConstraintChange, MAX_COMMENT_BYTES, Table, TableName, details::IndexForm, lookup::existing,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{federation::check_stores_rows, names::Names, object_name};

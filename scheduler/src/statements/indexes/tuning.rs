@@ -1,14 +1,14 @@
 //! Clauses that only tune PostgreSQL. Each gives a notice, and is stored if a dump would show it.
-use ancho_common::{
+use ancho_control::state::{
+    CONSTRAINTS, Constraints, NewTable, Table, TableName,
+    details::{Details, Included, ReplicaIdentity},
+};
+use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
     ignored::note,
     release::ClusterVersion,
     sql_text::significant,
-};
-use ancho_control::state::{
-    CONSTRAINTS, Constraints, NewTable, Table, TableName,
-    details::{Details, Included, ReplicaIdentity},
 };
 use ancho_planner::distribute::topology::Topology;
 use ancho_sql::parse::statement::takes;

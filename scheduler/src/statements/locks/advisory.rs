@@ -1,8 +1,8 @@
 //! `pg_advisory_lock` and its family: locks on numbers, whose meaning is the application's.
 use std::sync::Arc;
 
-use ancho_common::error::Result;
 use ancho_control::state::locks::{LockMode, LockTarget};
+use ancho_core::error::Result;
 use ancho_planner::catalog::effects::Declaration;
 use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray, StringArray},

@@ -7,14 +7,14 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
-    error::{Error, Result},
-    ids::TableId,
-    sql_text::{Group, Text, Verb},
-};
 use ancho_control::state::{
     ClusterState, Privilege, Table, TableName,
     locks::{LockMode, LockTarget},
+};
+use ancho_core::{
+    error::{Error, Result},
+    ids::TableId,
+    sql_text::{Group, Text, Verb},
 };
 use futures::FutureExt;
 

@@ -7,7 +7,7 @@ pub(super) mod advisory;
 mod implied;
 pub(crate) mod tables;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     release::ClusterVersion,
 };

@@ -3,17 +3,17 @@
 //! It first has every scheduler take the locks that its open writes imply. A write that this misses waits at its commit.
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, Privilege, Table, TableName,
+    locks::{LockMode, LockTarget},
+    lookup::existing,
+};
+use ancho_core::{
     error::{Error, Refinement, Result},
     ids::TableId,
     node_calls::{NodeCalls, decode, encode},
     release::ClusterVersion,
     sql_text::Text,
-};
-use ancho_control::state::{
-    ClusterState, Privilege, Table, TableName,
-    locks::{LockMode, LockTarget},
-    lookup::existing,
 };
 use ancho_planner::catalog::{names::Names, object_name};
 use ancho_sql::parse::statement::{expect, simple, table, takes};
@@ -42,7 +42,6 @@ const MODES: [(&str, LockMode); 8] = [
     ("ACCESS EXCLUSIVE", LockMode::AccessExclusive),
 ];
 
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct LockTables {
     names: Vec<ObjectName>,

@@ -1,13 +1,13 @@
 //! `CREATE`, `ALTER` and `DROP TYPE`.
 use std::collections::BTreeSet;
 
-use ancho_common::{
-    error::{Condition, Error, Refinement, Result},
-    sql_text::{quoted_identifier, significant},
-};
 use ancho_control::state::{
     AddedCommand, ClusterState, DropBehavior, EnumChange, EnumType, GenerationChange, Owned, Table, TableName,
     lookup::existing,
+};
+use ancho_core::{
+    error::{Condition, Error, Refinement, Result},
+    sql_text::{quoted_identifier, significant},
 };
 use futures::FutureExt;
 

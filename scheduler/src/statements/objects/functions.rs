@@ -1,13 +1,13 @@
 //! `nextval`, `currval`, `lastval` and `setval`.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{
-    error::{Error, ErrorKind, Refinement, Result},
-    release::ClusterVersion,
-};
 use ancho_control::{
     raft::submit::propose_any,
     state::{AddedCommand, ClusterState, CounterAction, CounterChange, FoundSequence, Privilege, Sequence},
+};
+use ancho_core::{
+    error::{Error, ErrorKind, Refinement, Result},
+    release::ClusterVersion,
 };
 use ancho_frontend::request::Principal;
 use ancho_planner::catalog::{effects::Declaration, object_ids::find_sequence};

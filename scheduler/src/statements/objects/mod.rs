@@ -6,13 +6,13 @@ pub(crate) mod functions;
 mod parse;
 mod sequences;
 
-use ancho_common::{
+use ancho_control::state::{
+    AddedCommand, ClusterState, MAX_COMMENT_BYTES, Owned, Privilege, TableName, definitions::Step, roles::AccessChange,
+};
+use ancho_core::{
     error::{Error, Result},
     limits::too_large,
     release::ClusterVersion,
-};
-use ancho_control::state::{
-    AddedCommand, ClusterState, MAX_COMMENT_BYTES, Owned, Privilege, TableName, definitions::Step, roles::AccessChange,
 };
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, future::BoxFuture};

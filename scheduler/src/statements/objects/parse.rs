@@ -1,17 +1,15 @@
 //! Reads the statements about sequences and enum types.
 use std::collections::BTreeSet;
 
-use ancho_common::{
+use ancho_control::state::{Identity, IdentityKind};
+use ancho_core::ignored::note;
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     sql_text::{Text, Verb, significant},
 };
-use ancho_control::state::{Identity, IdentityKind};
 use ancho_planner::catalog::{names::Names, object_name};
-use ancho_sql::{
-    ignored::note,
-    parse::statement::{after_keywords, end, expect, takes},
-};
+use ancho_sql::parse::statement::{after_keywords, end, expect, takes};
 use datafusion::logical_expr::sqlparser::{
     ast::{DataType, ObjectName},
     parser::Parser,

@@ -1,9 +1,9 @@
 //! `CREATE`, `ALTER` and `DROP SEQUENCE`.
-use ancho_common::error::{Error, Refinement, Result};
 use ancho_control::state::{
     AddedCommand, ClusterState, DropBehavior, FoundSequence, GenerationChange, Identity, IdentityKind, NamedSequence,
     Owned, OwningColumn, SequenceChange, Table, TableName, lookup::existing, roles::AccessChange,
 };
+use ancho_core::error::{Error, Refinement, Result};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_ids::not_a_sequence;
 use futures::FutureExt;

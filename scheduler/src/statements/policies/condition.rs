@@ -5,16 +5,16 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{
+    ClusterState, TableName,
+    policies::{MAX_CONDITION_BYTES, Piece, RowCondition},
+};
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     limits::too_large,
     sql_text::quoted_identifier,
     walk::Walk,
-};
-use ancho_control::state::{
-    ClusterState, TableName,
-    policies::{MAX_CONDITION_BYTES, Piece, RowCondition},
 };
 use ancho_planner::catalog::{
     DEFAULT_SCHEMA,
@@ -108,7 +108,7 @@ impl Item {
     }
 
     fn qualifier(&self, table: &TableName) -> Piece {
-        let plain = |alias: &String| Piece::Text(ancho_common::functions::quoting::quote_ident(alias));
+        let plain = |alias: &String| Piece::Text(ancho_semantics::functions::quoting::quote_ident(alias));
         self.alias.as_ref().map_or_else(|| Piece::Qualifier(table.clone()), plain)
     }
 }

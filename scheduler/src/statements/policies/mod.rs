@@ -4,10 +4,6 @@ pub(super) mod parse;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
-    error::{Error, Refinement, Result},
-    release::ClusterVersion,
-};
 use ancho_control::{
     raft::submit::propose_any,
     state::{
@@ -15,6 +11,10 @@ use ancho_control::{
         definitions::Step,
         policies::{Policy, PolicyAction, PolicyChange, PolicyCommand, RowCondition},
     },
+};
+use ancho_core::{
+    error::{Error, Refinement, Result},
+    release::ClusterVersion,
 };
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, future::BoxFuture};

@@ -1,9 +1,9 @@
 //! The syntax of the statements about row security. Conditions are kept as they are written.
-use ancho_common::{
+use ancho_control::state::policies::{PolicyAction, PolicyCommand};
+use ancho_core::{
     error::{Condition, Error, Result},
     sql_text::{Text, Token as Word, Verb, significant},
 };
-use ancho_control::state::policies::{PolicyAction, PolicyCommand};
 use ancho_planner::catalog::{names::Names, object_name};
 use ancho_sql::parse::statement::{after_keywords, end, expect, identifier, table, takes};
 use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser, tokenizer::Token};

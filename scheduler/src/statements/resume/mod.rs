@@ -5,13 +5,13 @@ mod stability;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     limits::watch::DEFAULT_PLANNING_TIME,
     sql_text::Text,
 };
-use ancho_control::state::ClusterState;
 use ancho_planner::{
     attempt::{Attempt, used_tables::UsedTables},
     reads::ReadSet,

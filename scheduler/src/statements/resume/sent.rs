@@ -3,7 +3,7 @@
 //! Half of each fingerprint is spooled. The other halves are summed, so that a collision fails the query.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     row_hash::{RowHash, RowHasher},
     spool::Budget,

@@ -1,5 +1,5 @@
 //! How two runs of a query on the same versions may differ, and so what the second must show before it continues the first.
-use ancho_common::tree::{PlanTree, Tree};
+use ancho_core::tree::{PlanTree, Tree};
 use ancho_planner::catalog::{federation::stored_table, reads_outside_state};
 use datafusion::{
     common::{DFSchema, tree_node::TreeNodeRecursion},

@@ -4,11 +4,6 @@ pub(crate) mod parse;
 
 use std::collections::BTreeSet;
 
-use ancho_common::{
-    error::{Error, Refinement, Result},
-    identity::{Role, Secret},
-    release::ClusterVersion,
-};
 use ancho_control::{
     raft::submit::propose_any,
     state::{
@@ -16,6 +11,11 @@ use ancho_control::{
         definitions::Step,
         roles::{AccessChange, check_role_name},
     },
+};
+use ancho_core::{
+    error::{Error, Refinement, Result},
+    identity::{Role, Secret},
+    release::ClusterVersion,
 };
 use ancho_frontend::{caller::Caller, request::RequestContext};
 use arrow::{

@@ -1,15 +1,15 @@
 //! `ALTER … OWNER TO`, `CREATE SCHEMA … AUTHORIZATION`, `REASSIGN OWNED` and `DROP OWNED`.
 use std::sync::Arc;
 
-use ancho_common::{
-    error::{Condition, Error, Refinement, Result},
-    identity::{ADMIN, Role},
-    sql_text::{Text, Verb, significant},
-};
 use ancho_control::state::{
     Access, ClusterState, Owned, Privilege, TableName,
     lookup::existing,
     roles::{AccessChange, check_role_name, no_role},
+};
+use ancho_core::{
+    error::{Condition, Error, Refinement, Result},
+    identity::{ADMIN, Role},
+    sql_text::{Text, Verb, significant},
 };
 use ancho_planner::catalog::names::Names;
 use ancho_sql::parse::statement::{after_keywords, end, expect, takes};
@@ -144,7 +144,7 @@ impl OwnerStatement {
                     return Err(Error::unsupported(format!("sequence {name} has the owner of {table}; change that")));
                 }
                 let object = match object.find(engine, state).boxed().await {
-                    Err(missing) if *if_exists && missing.kind == ancho_common::error::ErrorKind::NotFound => {
+                    Err(missing) if *if_exists && missing.kind == ancho_core::error::ErrorKind::NotFound => {
                         request.notices.add(format!("{}, skipping", missing.message));
                         return Ok(changes);
                     }

@@ -1,10 +1,10 @@
 //! Parses the statements about roles. Errors never quote the text, where any word may be a password.
-use ancho_common::{
+use ancho_control::state::Update;
+use ancho_core::{
     error::{Condition, Error, Result},
     identity::{ADMIN, Role},
     sql_text::{Text, Verb},
 };
-use ancho_control::state::Update;
 use ancho_frontend::request::{Principal, RequestContext};
 use ancho_sql::parse::statement::{after_keywords, end, takes};
 use datafusion::logical_expr::sqlparser::{
@@ -50,7 +50,7 @@ pub(crate) fn role_spec(parser: &mut Parser<'_>) -> Result<RoleSpec, ParserError
     if takes(parser, "SESSION_USER") {
         return Ok(RoleSpec::SessionUser);
     }
-    Ok(RoleSpec::Named(ancho_common::dialect::folded(&parser.parse_identifier()?)))
+    Ok(RoleSpec::Named(ancho_core::dialect::folded(&parser.parse_identifier()?)))
 }
 
 /// Why a statement was not read.

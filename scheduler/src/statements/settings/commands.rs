@@ -1,9 +1,9 @@
 //! Runs the statements about savepoints, prepared statements and the reset of a session.
-use ancho_common::{
+use ancho_control::state::{Command, ObjectChange, TableName};
+use ancho_core::{
     error::{Error, Refinement, Result},
     sql_text::Text,
 };
-use ancho_control::state::{Command, ObjectChange, TableName};
 use ancho_frontend::{
     caller::Caller,
     session::commands::{Deallocate, SessionCommand},

@@ -1,5 +1,5 @@
 //! Parses statements about settings. sqlparser reads their values as expressions, and lacks several forms.
-use ancho_common::{
+use ancho_core::{
     error::{Condition, Error, Result},
     sql_text::{Kind, Scanner, Text, Token, Verb},
 };
@@ -233,7 +233,7 @@ fn parse_use(tokens: &[Token<'_>]) -> Result<SettingStatement> {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
 
     use super::*;
     use crate::statements::statement::Statement;

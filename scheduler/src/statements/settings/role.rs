@@ -1,5 +1,5 @@
 //! `SET ROLE` and `SET SESSION AUTHORIZATION`. Both are settings, which each statement checks again.
-use ancho_common::{
+use ancho_core::{
     error::{Condition, ErrorKind, Result},
     release::ClusterVersion,
 };

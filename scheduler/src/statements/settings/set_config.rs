@@ -1,7 +1,7 @@
 //! `set_config(name, value, is_local)`: `SET` as a function.
 use std::sync::Arc;
 
-use ancho_common::error::{Condition, Error, Result};
+use ancho_core::error::{Condition, Error, Result};
 use ancho_frontend::session::Settings;
 use ancho_planner::catalog::effects::Declaration;
 use arrow::{

@@ -1,12 +1,12 @@
 //! Maps the columns of former rows to those that a table has now.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, KEEP_COMMITS, Table};
+use ancho_core::{
     alter::{self, ColumnChange},
     convert::type_name,
     error::{Error, Result},
 };
-use ancho_control::state::{ClusterState, KEEP_COMMITS, Table};
 use ancho_planner::catalog::past::Past;
 use arrow::datatypes::{Field, FieldRef};
 use datafusion::{
@@ -192,7 +192,7 @@ fn column(field: &Field) -> Expr {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
     use arrow::datatypes::DataType;
 
     use super::*;

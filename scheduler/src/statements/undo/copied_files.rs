@@ -1,7 +1,8 @@
 //! `RESTORE TABLE … AS` copies the files of the snapshot or former version, unless the new table has to look at the rows.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, NewTable, Table, TableName};
+use ancho_core::{
     error::{ErrorKind, Result},
     ids::TableId,
     partition::Partitioner,
@@ -9,7 +10,6 @@ use ancho_common::{
     snapshot::SnapshotSet,
     table_options::{TableOptions, cold::is_of_cold_tier},
 };
-use ancho_control::state::{ClusterState, NewTable, Table, TableName};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::past::Past;
 

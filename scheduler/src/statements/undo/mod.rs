@@ -6,15 +6,15 @@ pub(crate) mod restore;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    raft::submit::propose,
+    state::{ClusterState, Command, ObjectChange, Privilege, Table, TableName, lookup::existing, undo::UndoChange},
+};
+use ancho_core::{
     error::{Error, Result},
     identity::Role,
     ids::TableId,
     release::ClusterVersion,
-};
-use ancho_control::{
-    raft::submit::propose,
-    state::{ClusterState, Command, ObjectChange, Privilege, Table, TableName, lookup::existing, undo::UndoChange},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{names::Names, object_name};

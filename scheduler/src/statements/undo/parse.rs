@@ -1,5 +1,5 @@
 //! The syntax of the undo statements.
-use ancho_common::{
+use ancho_core::{
     ids::TableId,
     table_options::undo::{UNDO_RETENTION, parse_retention},
 };

@@ -1,7 +1,9 @@
 //! `RESTORE TABLE`: writes the rows of a snapshot or a former version into the table, or into a new one.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::policies::{PolicyAction, PolicyChange};
+use ancho_control::state::{ClusterState, NewTable, Table, TableName, lookup::existing, read_only, undo::Point};
+use ancho_core::{
     alter,
     clock::now_ms,
     durability::{DURABILITY, REPLICAS},
@@ -12,8 +14,6 @@ use ancho_common::{
         undo::UNDO_RETENTION,
     },
 };
-use ancho_control::state::policies::{PolicyAction, PolicyChange};
-use ancho_control::state::{ClusterState, NewTable, Table, TableName, lookup::existing, read_only, undo::Point};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
     catalog::{

@@ -1,11 +1,11 @@
 //! Parses statements about users. Errors never quote the text, where any word may be a password.
-use ancho_common::{
+use ancho_control::state::Update;
+use ancho_core::{
     duration,
     error::{Error, Result},
     identity::{Role, Secret},
     sql_text::{Group, Text, Verb, after_word},
 };
-use ancho_control::state::Update;
 use ancho_sql::parse::statement::{after_keywords, end, takes};
 use arrow::compute::kernels::cast_utils::string_to_datetime;
 use datafusion::logical_expr::sqlparser::{parser::Parser, tokenizer::Token};

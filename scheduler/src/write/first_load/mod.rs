@@ -3,19 +3,19 @@ pub(super) mod size;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::{
+    placement::growth::{self, Size},
+    raft::submit::propose,
+    sessions::wait_served,
+    state::{ClusterState, Command, NewPartition, Table},
+};
+use ancho_core::{
     convert::find_name,
     error::Result,
     partition::{
         auto::AutoLayout,
         hash::{HASH_VERSION, buckets},
     },
-};
-use ancho_control::{
-    placement::growth::{self, Size},
-    raft::submit::propose,
-    sessions::wait_served,
-    state::{ClusterState, Command, NewPartition, Table},
 };
 use ancho_planner::{attempt::Attempt, refusal::PlanResult, write::without_final_sort};
 use arrow::array::RecordBatch;

@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::ids::TableId;
+use ancho_core::ids::TableId;
 use ancho_planner::reads::ReadSet;
 use parking_lot::Mutex;
 

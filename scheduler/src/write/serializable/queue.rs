@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::ids::PartitionId;
+use ancho_core::ids::PartitionId;
 use parking_lot::Mutex;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},

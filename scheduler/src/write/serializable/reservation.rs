@@ -3,16 +3,16 @@
 //! A reservation is a short lease that its holder renews, so a scheduler that dies holds nobody up for long.
 use std::{collections::BTreeSet, time::Duration};
 
-use ancho_common::{
-    clock::now_ms,
-    compute::network,
-    error::{Error, ErrorKind, Result},
-    ids::TableId,
-};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     sessions::wait_until,
     state::{ClusterState, Command},
+};
+use ancho_core::{
+    clock::now_ms,
+    compute::network,
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
 };
 use tokio::{
     sync::oneshot,

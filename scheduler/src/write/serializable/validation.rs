@@ -5,17 +5,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    ids::{ExecutorId, PartitionId, TableId},
-    plan::session::plan_key,
-    release::ClusterVersion,
-    trace,
-};
 use ancho_control::{
     sessions::{unserved, wait::loading_primary},
     state::{ClusterState, Executor, ReadVersions, StagedPart, Table, TableName, ViewRead},
 };
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    ids::{ExecutorId, PartitionId, TableId},
+    release::ClusterVersion,
+    trace,
+};
+use ancho_exec::plan::session::plan_key;
 use ancho_planner::reads::{Changed, TableReads};
 use ancho_proto::v1::{ValidatePartition, ValidateRequest, reads_client::ReadsClient};
 use futures::future::{join, join_all};

@@ -1,5 +1,5 @@
 //! The statements of a transaction that took effect immediately, which its rollback names.
-use ancho_common::{error::ErrorKind, sql_text::Scanner};
+use ancho_core::{error::ErrorKind, sql_text::Scanner};
 use ancho_sql::redact::redacted;
 
 const MAX_LISTED: usize = 12;

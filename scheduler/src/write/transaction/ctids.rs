@@ -7,12 +7,12 @@ use std::{
     hash::{BuildHasher, DefaultHasher, Hash, Hasher, RandomState},
 };
 
-use ancho_common::{
+use ancho_control::state::Table;
+use ancho_core::{
     error::{Error, Refinement, Result},
     ids::TableId,
     limits::too_large,
 };
-use ancho_control::state::Table;
 use ancho_planner::distribute::topology::StagedWrites;
 use arrow::array::RecordBatch;
 use datafusion::common::ScalarValue;

@@ -26,7 +26,7 @@ mod own;
 mod retries;
 mod stream;
 
-use ancho_common::error::{Error, ErrorKind};
+use ancho_core::error::{Error, ErrorKind};
 
 use crate::retry::surface;
 
@@ -50,7 +50,7 @@ pub(super) fn given_up(error: Error) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::Refinement;
+    use ancho_core::error::Refinement;
 
     use super::*;
 

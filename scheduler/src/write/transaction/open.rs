@@ -9,11 +9,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, definitions::Definitions};
+use ancho_core::{
     error::{Error, ErrorKind, Refinement, Result},
     release::ClusterVersion,
 };
-use ancho_control::state::{ClusterState, definitions::Definitions};
 use ancho_frontend::{
     caller::Caller,
     session::{Isolation, undo::SettingsLog},

@@ -4,12 +4,12 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, ColumnSummary, StagedPart, TransactionPart};
+use ancho_core::{
     calendar::infinity,
     ids::{PartitionId, TableId},
-    plan::{router::SentRows, write::WriteTarget},
 };
-use ancho_control::state::{ClusterState, ColumnSummary, StagedPart, TransactionPart};
+use ancho_exec::plan::{router::SentRows, write::WriteTarget};
 use ancho_planner::distribute::topology::StagedWrites;
 
 use crate::write::{outbox::Entries, unique::WrittenKeys};
@@ -138,14 +138,11 @@ impl OwnWrites {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::{
+    use ancho_core::{
         ids::{ExecutorId, WriteId},
-        partition::{PartitionKey, PartitionSpec},
-        plan::{
-            changes::{KeyRule, WriteForm},
-            router::Route,
-        },
+        partition::{PartitionKey, PartitionSpec, route::Route},
     };
+    use ancho_exec::plan::changes::{KeyRule, WriteForm};
     use arrow::datatypes::Schema;
 
     use super::*;

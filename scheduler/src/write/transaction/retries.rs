@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::ids::TableId;
+use ancho_core::ids::TableId;
 use parking_lot::Mutex;
 
 /// Beyond so many losses, the smallest is forgotten.

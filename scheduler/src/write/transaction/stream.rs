@@ -3,18 +3,18 @@
 //! No client can name it, so it is not listed with the open transactions and has no time limit.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    compute::network,
-    error::{Error, Result},
-    plan::{
-        changes::{KeyRule, WriteForm},
-        router::RowRouter,
-        write::WriteTarget,
-    },
-};
 use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, PositionUpdate, Table},
+};
+use ancho_core::{
+    compute::network,
+    error::{Error, Result},
+};
+use ancho_exec::plan::{
+    changes::{KeyRule, WriteForm},
+    router::RowRouter,
+    write::WriteTarget,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};

@@ -7,7 +7,7 @@ use std::{
 };
 
 use ancho_benchmarks::tpch::Table;
-use ancho_common::snapshot::{Head, SnapshotSet, SnapshotStore, names};
+use ancho_core::snapshot::{Head, SnapshotSet, SnapshotStore, names};
 use anyhow::Context;
 use futures::{StreamExt, TryStreamExt, stream};
 

@@ -19,7 +19,7 @@ use ancho_benchmarks::{
     storage::{Better, Measure},
     tpch::{DEFAULT_BUCKETS, GeneratedData, Table, schema::datasets_yaml},
 };
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     snapshot::{SnapshotLocation, SnapshotStore},
 };

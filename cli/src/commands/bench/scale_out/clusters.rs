@@ -10,7 +10,7 @@ use ancho_benchmarks::{
     runner::FlightSqlEngine,
     scale_out::{CpuLimit, Limited, cpu_seconds},
 };
-use ancho_common::machine::DefaultMemory;
+use ancho_core::machine::DefaultMemory;
 use anyhow::{Context, ensure};
 
 use super::Args;

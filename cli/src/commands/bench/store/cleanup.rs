@@ -6,11 +6,12 @@ use std::{
 };
 
 use ancho_benchmarks::{findings::Findings, s3::Server};
-use ancho_common::{
+use ancho_control::state::ClusterState;
+use ancho_core::{
     ids::{PartitionId, WriteId},
     snapshot::{SnapshotLocation, SnapshotStore, names},
 };
-use ancho_scheduler::{clean_journals, state::ClusterState};
+use ancho_scheduler::clean_journals;
 use anyhow::ensure;
 use futures::{StreamExt, TryStreamExt, stream};
 

@@ -6,7 +6,7 @@ use ancho_benchmarks::{
     findings::Findings,
     s3::{Server, proxy::StoreProxy},
 };
-use ancho_common::clock::now_ms;
+use ancho_core::clock::now_ms;
 use anyhow::ensure;
 use serde_json::json;
 

@@ -9,7 +9,6 @@
 //!
 //! What computes needs the network, too: connections that are made on a compute thread are driven by the network
 //! runtime, which [`network`] finds. Long queries and each dataset's [`refresh`] move to runtimes of a still lower priority.
-#[doc(hidden)]
 pub mod account;
 mod gate;
 mod pool;
@@ -17,9 +16,7 @@ mod priority;
 pub mod refresh;
 mod service;
 mod stride;
-#[doc(hidden)]
 pub mod task;
-#[doc(hidden)]
 pub mod workload;
 
 use std::{cell::RefCell, fmt, future::poll_fn, pin::pin, sync::Arc};

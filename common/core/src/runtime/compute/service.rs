@@ -58,7 +58,6 @@ impl<S> OnCompute<S> {
     }
 
     /// The same, with each call that names a query on that query's account.
-    #[doc(hidden)]
     #[must_use]
     pub fn charging(self, accounts: Accounts) -> Self {
         Self { accounts: Some(accounts), ..self }

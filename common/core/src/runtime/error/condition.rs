@@ -9,7 +9,6 @@ macro_rules! conditions {
         pub enum Condition {
             $(#[doc = $meaning] $name,)*
             /// One of PostgreSQL's other SQLSTATEs.
-            #[doc(hidden)]
             Refined(Refined),
         }
 

@@ -127,7 +127,6 @@ pub(super) fn of_sqlstate(state: &str, kind: ErrorKind) -> Option<Condition> {
     place(state).filter(|_| state != kind.sqlstate()).map(condition_at)
 }
 
-#[doc(hidden)]
 impl Error {
     /// Sets the SQLSTATE of an error that no release gave.
     #[must_use]

@@ -5,7 +5,6 @@ use std::{borrow::Cow, sync::OnceLock};
 const KEPT: usize = 64;
 
 /// Handles by their label values. Not for the series of a table, which the recorder removes.
-#[doc(hidden)]
 pub struct Handles<K, H>([OnceLock<(K, H)>; KEPT]);
 
 impl<K: Copy + PartialEq, H: Clone> Handles<K, H> {

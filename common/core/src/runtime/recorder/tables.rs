@@ -19,14 +19,12 @@ const KEEP_UNLISTED: Duration = Duration::from_secs(600);
 const SHARDS: usize = 32;
 
 /// Lists the tables that a node knows now.
-#[doc(hidden)]
 pub type TableNames = dyn Fn() -> Vec<String> + Send + Sync;
 
 /// One for each node of the process.
 static NODES: Mutex<Vec<Weak<TableNames>>> = Mutex::new(Vec::new());
 
 /// Shows the series of the tables that `names` lists, until the result is dropped.
-#[doc(hidden)]
 #[must_use]
 pub fn show_tables(names: Box<TableNames>) -> Arc<TableNames> {
     let names: Arc<TableNames> = Arc::from(names);

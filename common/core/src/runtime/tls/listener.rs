@@ -64,7 +64,6 @@ impl Listener {
     }
 
     /// For the PostgreSQL port, whose clients ask for TLS in plaintext: see [`Socket::start_postgres_tls`].
-    #[doc(hidden)]
     #[must_use]
     pub fn before_tls(tcp: TcpListener) -> Self {
         Self::with_tls(tcp, Port::Flight, None)
@@ -164,7 +163,6 @@ async fn establish(stream: TcpStream, peer: SocketAddr, port: Port, tls: Arc<Tls
 
 impl Socket {
     /// Runs the handshake that a PostgreSQL client has asked for. The caller limits the time.
-    #[doc(hidden)]
     pub async fn start_postgres_tls(self) -> Option<Self> {
         let (peer, acceptor) = (self.connection.peer(), TlsAcceptor::from(installed()?.postgres_server()?));
         let stream = acceptor.accept(buffered(self)).await;
@@ -174,7 +172,6 @@ impl Socket {
 }
 
 /// Whether a PostgreSQL client may log in without TLS.
-#[doc(hidden)]
 pub fn admit_postgres_plaintext(peer: SocketAddr) -> bool {
     let tls = installed().filter(|tls| tls.postgres_server().is_some());
     tls.is_none_or(|tls| admit_plaintext(tls.accepts_plaintext(Port::Flight), peer, POSTGRES))

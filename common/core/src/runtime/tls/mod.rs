@@ -21,7 +21,6 @@ mod trust;
 mod verifier;
 
 pub(crate) use self::connect::NodeConnector;
-#[doc(hidden)]
 pub use self::{
     channel_binding::server_end_point,
     http_client::http_client_builder,

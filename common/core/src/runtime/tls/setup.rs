@@ -64,7 +64,6 @@ impl Port {
 
 /// The TLS settings of a node.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Options {
     /// Holds the CAs and the node's certificate and key. Without it, nodes talk in plaintext.
     pub dir: Option<PathBuf>,

@@ -5,7 +5,6 @@ use http::Uri;
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 
 /// Connects to the first address of the URI's host that accepts.
-#[doc(hidden)]
 pub async fn connect_tcp(uri: &Uri) -> io::Result<TcpStream> {
     let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
     let mut failure = io::Error::new(io::ErrorKind::NotFound, "the host has no address");

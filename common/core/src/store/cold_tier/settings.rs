@@ -14,7 +14,6 @@ const DEFAULT_LOCAL_FILES: u64 = 16;
 
 /// The cold tier of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ColdSettings {
     /// Where its files go.
     pub location: ColdLocation,

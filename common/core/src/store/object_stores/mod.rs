@@ -30,7 +30,6 @@ use tokio::runtime::Handle;
 use url::{Position, Url};
 
 use self::odd_keys::MarkOddKeys;
-#[doc(hidden)]
 pub use self::{
     aws::{AwsClient, AwsRefusal, is_aws_name},
     vended::{Credential, Vendor, open_vended},

@@ -88,7 +88,6 @@ impl NewFile {
     }
 
     /// As [`create`](Self::create), for the file of this name in a directory.
-    #[doc(hidden)]
     pub async fn create_in(directory: &SourceSpec, name: &str) -> Result<Self> {
         let mut target = directory.clone();
         let path = match &mut target.from {

@@ -90,7 +90,6 @@ pub async fn change_head<S: HeadStore>(
 ///
 /// # Errors
 /// As [`change_head`].
-#[doc(hidden)]
 pub async fn change_summarized<S: HeadStore>(
     store: &S,
     (folder, epoch, new): (&str, u64, &Head),

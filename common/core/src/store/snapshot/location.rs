@@ -89,7 +89,6 @@ impl SnapshotLocation {
     }
 
     /// Which objects it stands for.
-    #[doc(hidden)]
     #[must_use]
     pub fn address(&self) -> Address {
         let server = match &self.place {
@@ -103,7 +102,6 @@ impl SnapshotLocation {
     ///
     /// # Errors
     /// As [`parse`](Self::parse).
-    #[doc(hidden)]
     pub fn at(&self, url: &str) -> Result<Self, String> {
         let place = match (&self.place, Self::parse(url, &BTreeMap::new())?.place) {
             (Location::Cloud(own), Location::Cloud(other)) => {

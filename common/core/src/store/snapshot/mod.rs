@@ -23,24 +23,20 @@
 //! * [`change`] – changes of the head: tried again, recognised when the answer was lost
 //! * [`events`] – the objects that S3 event notifications name; pure
 //! * [`probe`] – whether a store keeps the conditions of writes
-#[doc(hidden)]
 pub mod address;
 pub mod change;
 pub mod events;
 mod folder;
 pub mod head;
-#[doc(hidden)]
 pub mod journal_calls;
 pub mod location;
 pub mod names;
 pub mod newer;
-#[doc(hidden)]
 pub mod pack;
 pub mod probe;
 pub mod reader;
 pub mod set;
 pub mod store;
-#[doc(hidden)]
 pub mod summary;
 
 pub use self::{
@@ -62,14 +58,11 @@ pub const ENGINE: &str = "cayenne";
 pub const ROOM_CALL: &str = "DiskRoom";
 
 /// The node call, without a body, that asks an executor for the bytes that it reads from the store, by the names of tables.
-#[doc(hidden)]
 pub const STORE_ONLY_CALL: &str = "StoreOnlyBytes";
 
 /// The node call that takes a partition's ID, and answers with the files and columns that its owner has read lately.
-#[doc(hidden)]
 pub const HOT_FILES_CALL: &str = "HotFiles";
 
 /// The node call that takes a partition's ID and the keys of objects that a purge waits for. The executor drops the superseded
 /// versions that depend on them, unless a query reads these.
-#[doc(hidden)]
 pub const RELEASE_FILES_CALL: &str = "ReleaseFiles";

@@ -72,7 +72,6 @@ pub fn file(folder: &str, id: Uuid) -> String {
 }
 
 /// What a reader needs to read a data file by ranges. It lives as long as that file, and may be missing.
-#[doc(hidden)]
 #[must_use]
 pub fn file_metadata(folder: &str, id: Uuid) -> String {
     format!("{folder}/files/{id}.meta")

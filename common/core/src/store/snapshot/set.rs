@@ -183,7 +183,6 @@ impl SnapshotSet {
     ///
     /// # Errors
     /// `Corrupt` if the bytes are no set.
-    #[doc(hidden)]
     pub fn layout(&self, bytes: &[u8]) -> Result<Option<PartitionSpec>> {
         let mut spec = self.partition_spec.clone();
         if let Some(expression) = automatic_layout(bytes)? {
@@ -200,7 +199,6 @@ impl SnapshotSet {
     ///
     /// # Errors
     /// As [`encode`](Self::encode).
-    #[doc(hidden)]
     pub fn encode_with_layout(&self, layout: &PartitionSpec) -> Result<Vec<u8>> {
         let automatic_layout = layout.auto_layout().and_then(|_| layout.expressions.first().cloned());
         serde_json::to_vec(&SetWithLayout { set: self, automatic_layout })

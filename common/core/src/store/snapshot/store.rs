@@ -315,7 +315,6 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// As [`read_versioned`](Self::read_versioned).
-    #[doc(hidden)]
     pub async fn read_start_if_changed(
         &self,
         key: &str,

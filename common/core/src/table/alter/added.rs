@@ -36,7 +36,6 @@ const ORDINARY_SECONDS: std::ops::Range<i64> = -62_135_596_800..253_402_207_200;
 
 impl ColumnChange {
     /// Adds a column in which the stored rows have the one element of `value`. `None` if they must be rewritten for that.
-    #[doc(hidden)]
     #[must_use]
     pub fn add_with_value(column: &Field, value: &ArrayRef) -> Option<Self> {
         let mut column = column.clone();
@@ -51,7 +50,6 @@ impl ColumnChange {
     }
 
     /// Whether it adds a column that is not NULL in the stored rows.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_initial_value(&self) -> bool {
         if self.is_list() {
@@ -64,7 +62,6 @@ impl ColumnChange {
     ///
     /// # Errors
     /// `Corrupt` if the value cannot be read.
-    #[doc(hidden)]
     pub fn initial_value(&self) -> Result<Option<ScalarValue>> {
         let Self::Add { column } = self else { return Ok(None) };
         let Some(text) = column.metadata().get(INITIAL_VALUE) else { return Ok(None) };

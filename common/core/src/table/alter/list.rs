@@ -31,7 +31,6 @@ fn unmarked(field: &Field) -> Field {
     field
 }
 
-#[doc(hidden)]
 impl ColumnChange {
     /// These changes, in order, as one. A single change stays as it is.
     #[must_use]

@@ -32,7 +32,6 @@ pub const MAX_KEYS: usize = 1024;
 /// A look-up that finds more rows is declined.
 pub const MAX_ROWS: usize = 4096;
 /// In place of both, for a look-up of row IDs.
-#[doc(hidden)]
 pub const MAX_ROW_IDS: usize = 16_384;
 /// A look-up whose rows take more bytes is declined.
 pub const MAX_BYTES: usize = 1 << 20;
@@ -166,7 +165,6 @@ impl Wanted {
     }
 
     /// The columns before the row ID, if that is wanted of a table with `width` columns.
-    #[doc(hidden)]
     #[must_use]
     pub fn before_row_ids(&self, width: usize) -> Option<&[usize]> {
         has_row_ids(&self.columns, width).then(|| &self.columns[..self.columns.len() - row_ids::COLUMNS])

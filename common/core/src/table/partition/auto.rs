@@ -108,7 +108,6 @@ impl AutoLayout {
 
 impl PartitionSpec {
     /// The layout, if the cluster chose it.
-    #[doc(hidden)]
     #[must_use]
     pub fn auto_layout(&self) -> Option<AutoLayout> {
         let [only] = self.expressions.as_slice() else { return None };
@@ -116,28 +115,24 @@ impl PartitionSpec {
     }
 
     /// Whether any partition may hold any row.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_numbered(&self) -> bool {
         matches!(self.auto_layout(), Some(AutoLayout { by: SpreadBy::Runs(_), .. }))
     }
 
     /// Whether a partition can have this key.
-    #[doc(hidden)]
     #[must_use]
     pub fn allows(&self, key: &PartitionKey) -> bool {
         key.0.len() == self.expressions.len() || (key.0.is_empty() && self.is_numbered())
     }
 
     /// The expressions that the user wrote: none for an automatic layout.
-    #[doc(hidden)]
     #[must_use]
     pub fn declared(&self) -> &[String] {
         if self.auto_layout().is_some() { &[] } else { &self.expressions }
     }
 
     /// Follows the renaming of a column. A column of a declared expression cannot be renamed.
-    #[doc(hidden)]
     pub fn rename_column(&mut self, name: &str, to: &str) {
         if let Some(AutoLayout { count, by: SpreadBy::Hash(mut columns) }) = self.auto_layout() {
             columns.iter_mut().filter(|column| *column == name).for_each(|column| to.clone_into(column));

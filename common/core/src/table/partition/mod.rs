@@ -7,7 +7,6 @@
 //! * [`limit`] – how many partitions a table may have
 //! * [`split`] – a batch of rows into one batch per key
 //! * [`prune`] – partitions that cannot hold a row of a filter
-#[doc(hidden)]
 pub mod auto;
 pub mod functions;
 pub mod hash;

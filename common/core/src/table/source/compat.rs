@@ -70,7 +70,6 @@ macro_rules! conversions {
             }
         }
 
-        #[doc(hidden)]
         impl From<$current> for $released {
             fn from(current: $current) -> Self {
                 Self::exactly(current).unwrap_or(Self::$stand_in)

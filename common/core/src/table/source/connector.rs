@@ -27,7 +27,6 @@ const ALTERNATIVES: &[(&str, &str)] = &[
 
 impl Location {
     /// The local files that using the location opens.
-    #[doc(hidden)]
     pub fn local_paths(&self) -> Result<Vec<String>> {
         match self {
             Self::File(path) => Ok(vec![path.clone()]),

@@ -3,12 +3,10 @@ pub(crate) mod cloud;
 mod columns;
 mod compat;
 mod connector;
-#[doc(hidden)]
 pub mod data_format;
 mod format;
 mod format_params;
 mod http_file;
-#[doc(hidden)]
 pub mod json_path;
 mod location;
 mod options;
@@ -55,7 +53,6 @@ const NOT_YET: &[&str] = &["schema_source_path"];
 
 impl SourceSpec {
     /// In [`Self::of`], each parameter of this name is an item of the list `csv_null`.
-    #[doc(hidden)]
     pub const NULL_ITEM: &'static str = "csv_null[]";
 
     /// Of a location and parameters by the names that datasets have for them.

@@ -84,7 +84,6 @@ const NULL_ENTRY: &str = "more_null=";
 /// Released programs build the struct, so newer options are entries of `column_types` with an empty name.
 impl ReadOptions {
     /// The defaults, for any format.
-    #[doc(hidden)]
     #[must_use]
     pub fn of(format: data_format::Format) -> Self {
         let mut options = Self::default();
@@ -93,7 +92,6 @@ impl ReadOptions {
     }
 
     /// `file_format`. Use it instead of the field, which cannot hold every format.
-    #[doc(hidden)]
     #[must_use]
     pub fn format(&self) -> data_format::Format {
         let stated = self.entries().find_map(|entry| serde_json::from_str(entry.strip_prefix(FORMAT_ENTRY)?).ok());
@@ -109,32 +107,27 @@ impl ReadOptions {
     }
 
     /// `csv_has_header: auto`
-    #[doc(hidden)]
     #[must_use]
     pub fn detects_header(&self) -> bool {
         self.newer(AUTO_HEADER) > 0
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn pads_rows(&self) -> bool {
         self.newer(NULL_PADDING) > 0
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn footer_lines(&self) -> usize {
         self.newer(SKIP_FOOTER)
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn rows_after_header(&self) -> usize {
         self.newer(SKIP_AFTER_HEADER)
     }
 
     /// The strings of `csv_null` besides [`CsvDialect::null`].
-    #[doc(hidden)]
     pub fn more_nulls(&self) -> impl Iterator<Item = &str> {
         self.entries().filter_map(|entry| entry.strip_prefix(NULL_ENTRY))
     }
@@ -148,20 +141,17 @@ impl ReadOptions {
     }
 
     /// `json_path`
-    #[doc(hidden)]
     #[must_use]
     pub fn json_path(&self) -> Option<JsonPath> {
         JsonPath::parse(self.newer_text(JSON_PATH)?).ok()
     }
 
     /// `json_column`: the name of the only column, which has each row as JSON.
-    #[doc(hidden)]
     #[must_use]
     pub fn json_column(&self) -> Option<&str> {
         self.newer_text(JSON_COLUMN)
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn is_geojson(&self) -> bool {
         self.newer(GEOJSON) > 0
@@ -175,13 +165,11 @@ impl ReadOptions {
     }
 
     /// The text is a workbook's sheet, whose rows count as one line each, whatever line breaks their cells have.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_sheet(&self) -> bool {
         self.newer(SHEET) > 0
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn for_sheet(mut self) -> Self {
         self.set_newer(SHEET, 1);
@@ -189,20 +177,17 @@ impl ReadOptions {
     }
 
     /// The columns of a CSV file are strings, unless they are declared. Only an inspection heeds it.
-    #[doc(hidden)]
     #[must_use]
     pub fn infers_only_strings(&self) -> bool {
         self.newer(ALL_STRINGS) > 0
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn with_only_strings(mut self) -> Self {
         self.set_newer(ALL_STRINGS, 1);
         self
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn declared_types(&self) -> Vec<(String, String)> {
         self.column_types.iter().filter(|(name, _)| !name.is_empty()).cloned().collect()
@@ -265,7 +250,6 @@ pub struct CsvDialect {
 
 impl CsvDialect {
     /// The quote of `csv_quote: ''`. Text has no such byte.
-    #[doc(hidden)]
     pub const NO_QUOTE: u8 = 0;
 }
 

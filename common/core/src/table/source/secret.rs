@@ -16,11 +16,9 @@ pub struct Secret(String);
 const OPENING: &str = "${";
 
 /// The variable that names a directory with one file for each secret.
-#[doc(hidden)]
 pub const DIRECTORY_VARIABLE: &str = "ANCHO_SECRETS_DIR";
 
 /// The variable that is `true` if all nodes see the same directory, so that a scheduler may add secrets to it.
-#[doc(hidden)]
 pub const SHARED_VARIABLE: &str = "ANCHO_SECRETS_SHARED";
 
 /// The value of a reference in this process. A file is read each time, so it can change while the node runs.

@@ -12,7 +12,6 @@ mod reference;
 pub mod snapshots;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod undo;
 mod values;
 
@@ -50,10 +49,8 @@ pub const SORT_COLUMNS_ORIGIN: &str = "cayenne_sort_columns_origin";
 /// The option that `CLUSTER BY` sets.
 pub const CLUSTER_BY: &str = "cayenne_cluster_by";
 /// The option that keeps a table from getting an automatic layout.
-#[doc(hidden)]
 pub const SPREAD: &str = "spread";
 /// The option that keeps compaction from choosing the order of a table's rows.
-#[doc(hidden)]
 pub const REORDER: &str = "reorder";
 /// The option that sets the size of data files.
 pub const TARGET_FILE_SIZE: &str = "cayenne_target_file_size_mb";
@@ -68,7 +65,6 @@ pub const IN_MEMORY: &str = "in_memory";
 /// The parameter that bounds such a table.
 pub const MEMORY_LIMIT: &str = "cayenne_memory_limit_mb";
 /// The parameter of a mirror that copies the publisher's files, and so neither compacts nor repartitions by itself. Users cannot set it.
-#[doc(hidden)]
 pub const COPIES_FILES: &str = "snapshots_copy_files";
 /// The table options that say where snapshots of the table go; datasets have them as keys of their acceleration.
 pub const SNAPSHOTS_LOCATION: &str = "snapshots_location";
@@ -107,7 +103,6 @@ macro_rules! table_options {
     )+) => {
         /// The options of a table. What is not set, is `auto` or cannot be read has its default.
         #[derive(Debug, Clone, PartialEq, Eq)]
-        #[non_exhaustive]
         pub struct TableOptions {
             $($(#[doc = $doc])+ pub $field: $type,)+
             /// The table is a dataset with `mode: memory`. Users cannot set this as an option.

@@ -44,7 +44,6 @@ pub fn resolution(data_type: &DataType) -> Option<i64> {
 }
 
 /// The nearest number of steps. Ties go away from 2000-01-01, as in PostgreSQL.
-#[doc(hidden)]
 #[inline]
 pub fn nearest_steps(nanos: i128, step: i64) -> i128 {
     let (step, is_early) = (i128::from(step), nanos < nanoseconds(946_684_800, SECOND));
@@ -97,7 +96,6 @@ pub fn datetime(nanoseconds: i128) -> Result<NaiveDateTime> {
 }
 
 /// The date so many days after 1970, also beyond the years that chrono has.
-#[doc(hidden)]
 #[inline]
 pub fn year_month_day(days: i64) -> (i64, u32, u32) {
     let date = NaiveDate::from_epoch_days(days.rem_euclid(CYCLE_DAYS) as i32).unwrap_or_default();

@@ -33,7 +33,6 @@ pub fn offset_at_local(zone: &Tz, local: NaiveDateTime) -> i32 {
 }
 
 /// The zone of a timestamp type, unless its offset is fixed.
-#[doc(hidden)]
 pub fn changing_zone(data_type: &DataType) -> Option<Tz> {
     let DataType::Timestamp(_, Some(zone)) = data_type else { return None };
     if is_utc(Some(zone)) || zone.starts_with(['+', '-']) { None } else { zone.parse().ok() }
@@ -41,7 +40,6 @@ pub fn changing_zone(data_type: &DataType) -> Option<Tz> {
 
 /// `instant + sign * interval`, in nanoseconds since 1970. As in PostgreSQL, the months and then the days move the local
 /// time. Arrow has no result where that is skipped or occurs twice.
-#[doc(hidden)]
 pub fn add_in_zone(zone: &Tz, mut instant: i128, interval: IntervalMonthDayNano, sign: i64) -> Result<i128> {
     let (months, days) = (sign * i64::from(interval.months), sign * i64::from(interval.days));
     for (months, days) in [(months, 0), (0, days)].into_iter().filter(|step| *step != (0, 0)) {

@@ -102,7 +102,6 @@ impl Guess {
     }
 
     /// Takes a value into account as a time of day, which has seconds: `12:30` may as well be a duration or a score.
-    #[doc(hidden)]
     pub fn observe_time(&mut self, value: &str) {
         let is_time = value.len() <= "00:00:00.000000000".len()
             && (value.matches(':').count() == 2 || value.ends_with(['M', 'm']))
@@ -112,14 +111,12 @@ impl Guess {
     }
 
     /// Values that only a string keeps, unless the advice in `message` is taken.
-    #[doc(hidden)]
     #[must_use]
     pub fn doubtful(message: String) -> Self {
         Self { ruled_out: ALL, has_value: true, doubt: Some(message.into()), ..Self::default() }
     }
 
     /// Asks for the lines of the values that an error may show, unless they are known.
-    #[doc(hidden)]
     pub fn locate_examples(&mut self, line_of: impl Fn(&str) -> Option<u64>) {
         let is_ambiguous = !self.is_typed() && !self.is_text();
         let is_grouped = self.may_be(NUMBER) && self.may_be(COMMA);
@@ -131,13 +128,11 @@ impl Guess {
     }
 
     /// Makes the column a string if its values have two readings.
-    #[doc(hidden)]
     pub fn keep_ambiguous_text(&mut self) {
         self.is_lenient = true;
     }
 
     /// Whether the values so far leave another type than a string, without a further option.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn is_typed(&self) -> bool {
@@ -145,7 +140,6 @@ impl Guess {
     }
 
     /// Whether all dates are in this range of days since 1970, which includes 0.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_within(&self, days: &RangeInclusive<i32>) -> bool {
         days.contains(&self.instants.first_day) && days.contains(&self.instants.last_day)

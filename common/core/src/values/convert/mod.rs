@@ -9,12 +9,10 @@ mod names;
 mod number;
 mod range;
 mod scalars;
-#[doc(hidden)]
 pub mod spelling;
 #[cfg(test)]
 mod tests;
 mod text;
-#[doc(hidden)]
 pub mod time;
 mod types;
 
@@ -29,7 +27,6 @@ pub use self::{
     text::{parse, parse_doubting_points},
     types::{common_type, storable_type, without_null_types},
 };
-#[doc(hidden)]
 pub use self::{epoch::EpochUnit, range::timestamp_range, text::parse_message_fields};
 pub(crate) use self::{number::decimal_extent, text::parse_strings};
 

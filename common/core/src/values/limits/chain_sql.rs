@@ -1,8 +1,6 @@
 //! The SQL form of a chain of operators: its name and how it writes its operators.
 use datafusion::logical_expr::sqlparser::ast::BinaryOperator;
 
-pub use crate::compat::divided_operands;
-
 /// The function's name.
 pub const NAME: &str = "ancho_chain";
 

@@ -73,7 +73,6 @@ pub fn require_stack(bytes: usize) {
 }
 
 /// Runs `wait`, which blocks the thread, without counting its time as planning.
-#[doc(hidden)]
 pub fn uncounted<T>(wait: impl FnOnce() -> T) -> T {
     let (begun, outcome) = (Instant::now(), wait());
     CURRENT.with_borrow_mut(|poll| poll.iter_mut().for_each(|poll| poll.started += begun.elapsed()));

@@ -12,7 +12,6 @@ mod system_tables;
 mod text;
 mod verb;
 
-#[doc(hidden)]
 pub use self::{
     filter_shape::{FilterShape, is_search_pattern},
     list::List,
@@ -56,14 +55,12 @@ pub struct Token<'a> {
 
 impl Token<'_> {
     /// Whether it is this keyword, in any case, or this sign.
-    #[doc(hidden)]
     #[inline]
     pub fn is(&self, word: &str) -> bool {
         self.text.eq_ignore_ascii_case(word)
     }
 
     /// Whether it is white space or a comment.
-    #[doc(hidden)]
     pub fn is_blank(&self) -> bool {
         matches!(self.kind, Kind::LineComment | Kind::BlockComment) || self.text.starts_with(char::is_whitespace)
     }
@@ -144,7 +141,6 @@ impl Scanner {
 }
 
 /// The text after the white space and comments at its start. A comment that is not closed stays.
-#[doc(hidden)]
 #[must_use]
 pub fn skip_comments(mut sql: &str) -> &str {
     loop {
@@ -160,7 +156,6 @@ pub fn skip_comments(mut sql: &str) -> &str {
 }
 
 /// The tokens without white space and comments.
-#[doc(hidden)]
 pub fn significant(sql: &str) -> impl Iterator<Item = Token<'_>> {
     Scanner::DEFAULT.tokens(sql).filter(|token| !token.is_blank())
 }

@@ -101,7 +101,6 @@ impl Text {
     }
 
     /// What its runs are added up under. It is made once for all clones, as for all runs of a prepared statement.
-    #[doc(hidden)]
     pub fn label(&self, make: impl FnOnce() -> Arc<str>) -> Arc<str> {
         Arc::clone(self.found.label.get_or_init(make))
     }

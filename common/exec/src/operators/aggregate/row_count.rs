@@ -1,7 +1,7 @@
 //! An aggregate that only counts rows. It adds up the lengths of batches, so a table's scan can answer from its metadata.
 use std::sync::Arc;
 
-use ancho_core::counting::OnlyCounted;
+use ancho_types::counting::OnlyCounted;
 use arrow::{
     array::{ArrayRef, Int64Array, RecordBatch},
     datatypes::{DataType, SchemaRef},

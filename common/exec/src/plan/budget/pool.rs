@@ -95,7 +95,6 @@ impl SharedPool {
 
     /// The same, for memory that a cache uses while it is free. `observer` gets the reserved bytes after each change,
     /// before the holder allocates them. Calls of several threads may arrive out of order.
-    #[doc(hidden)]
     #[must_use]
     pub fn observed(size: usize, observer: impl Fn(usize) + Send + Sync + 'static) -> Self {
         let observer = Some(Observer(Box::new(observer)));

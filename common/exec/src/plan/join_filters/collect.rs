@@ -8,11 +8,9 @@ use std::{
     time::Duration,
 };
 
-use ancho_core::{
-    compute::task,
-    key_filter::{KeyFilter, KeySet, MAX_KEYS},
-};
+use ancho_core::compute::task;
 use ancho_semantics::figures::{Figures, counted};
+use ancho_types::key_filter::{KeyFilter, KeySet, MAX_KEYS};
 use arrow::{
     array::{Array, ArrayRef, RecordBatch},
     datatypes::SchemaRef,

@@ -3,8 +3,8 @@
 //! A whole table may well filter another, so the row counts and bounds of both decide. A wrong guess costs only the filter.
 use std::sync::Arc;
 
-use ancho_core::key_filter::keeps_keys;
 use ancho_semantics::workarounds::barrier::BarrierExec;
+use ancho_types::key_filter::keeps_keys;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::ScalarValue,

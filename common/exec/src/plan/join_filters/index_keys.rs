@@ -4,7 +4,8 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use ancho_core::{digits::digits, ids::TableId, storable::is_index_type};
+use ancho_core::{ids::TableId, storable::is_index_type};
+use ancho_types::digits::digits;
 use arrow::{
     array::{Array, ArrayRef, RecordBatch},
     buffer::NullBuffer,

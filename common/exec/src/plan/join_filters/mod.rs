@@ -18,7 +18,8 @@ mod targets;
 
 use std::sync::Arc;
 
-use ancho_core::{key_filter::KeyFilter, tree::Tree};
+use ancho_core::tree::Tree;
+use ancho_types::key_filter::KeyFilter;
 use datafusion::{
     common::{
         NullEquality,
@@ -31,7 +32,6 @@ use datafusion::{
     },
 };
 
-#[doc(hidden)]
 pub use self::index_keys::MAX_LOOKUP_ROWS;
 pub use self::{
     collect::JoinKeysExec,

@@ -4,8 +4,9 @@
 //! removes only output rows with that value. An operator that is not known here ends the search, as does a stage boundary.
 use std::sync::Arc;
 
-use ancho_core::{json_paths::PathColumn, key_filter::keeps_keys, tree::Tree};
+use ancho_core::tree::Tree;
 use ancho_semantics::{dialect::floats, workarounds::barrier::BarrierExec};
+use ancho_types::{json_paths::PathColumn, key_filter::keeps_keys};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{JoinSide, JoinType, tree_node::TreeNodeRecursion},

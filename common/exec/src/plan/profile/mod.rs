@@ -26,7 +26,6 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-#[doc(hidden)]
 pub use self::{conditions::OperatorCondition, stages::TaskProfile, usage::combined};
 use self::{
     memory::TaskMemory,
@@ -110,7 +109,6 @@ impl Profile {
     }
 
     /// What the attempt has used in this process, and on the executors as far as they have reported.
-    #[doc(hidden)]
     #[must_use]
     pub fn usage(&self) -> Usage {
         let plans = self.0.lock();
@@ -119,7 +117,6 @@ impl Profile {
     }
 
     /// The time before and between its plans.
-    #[doc(hidden)]
     #[must_use]
     pub fn planning(&self) -> Duration {
         self.0.lock().planning
@@ -142,7 +139,6 @@ impl Profile {
     }
 
     /// Waits for the summaries of a finished statement, which can arrive after its last row.
-    #[doc(hidden)]
     pub async fn await_summaries(&self) {
         let calls = self.0.lock().calls.clone();
         let _ = tokio::time::timeout(SUMMARY_TIMEOUT, calls.closed()).await;
@@ -207,14 +203,12 @@ impl Profile {
     }
 
     /// The tasks of [`Self::plans`] that have reported.
-    #[doc(hidden)]
     #[must_use]
     pub fn tasks(&self) -> Vec<TaskProfile> {
         self.0.lock().all.values().enumerate().flat_map(|(index, plan)| plan.task_profiles(index)).collect()
     }
 
     /// The join keys and filters of [`Self::plans`].
-    #[doc(hidden)]
     #[must_use]
     pub fn conditions(&self) -> Vec<OperatorCondition> {
         let mut all = Vec::new();

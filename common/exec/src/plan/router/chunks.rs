@@ -1,10 +1,10 @@
 //! One chunk of a stream that several routers share. It is encoded at once, and sent in its turn.
 use std::collections::VecDeque;
 
-use ancho_core::{error::Result, ids::PartitionId};
+use ancho_core::{error::Result, ids::PartitionId, partition::route::Route};
 use arrow::array::RecordBatch;
 
-use super::{Route, RowRouter, SentRows, UnsentRows};
+use super::{RowRouter, SentRows, UnsentRows};
 use crate::plan::{fitting::Fitting, row_checks::RowChecks};
 
 /// All chunks have one sender's name, since an owner keeps only the order of each sender's rows.
@@ -56,7 +56,6 @@ impl EncodedChunk {
 impl RowRouter {
     /// Keeps a stream to an owner open until [`finish`](Self::finish), so that it does not take the write for abandoned
     /// between two chunks.
-    #[doc(hidden)]
     pub async fn keep_open(&mut self, route: &Route) -> Result<()> {
         if !self.connections.contains_key(&route.executor) {
             let connection = self.open(route).await?;

@@ -1,7 +1,6 @@
 //! The leaf of a plan that reads a remote source: a database, a lake table or an HTTP endpoint.
 //!
 //! Only the connector knows what a split means.
-#[doc(hidden)]
 pub mod provider;
 #[cfg(test)]
 mod tests;
@@ -79,7 +78,6 @@ struct Local {
 /// See the module.
 pub type SourceScanExec = SplitScanExec<SourceSplits>;
 
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct SourceSplits {
     scan: Arc<SourceScan>,

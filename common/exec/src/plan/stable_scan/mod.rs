@@ -42,7 +42,6 @@ const MAX_PARTITIONS: usize = 1024;
 /// See the module.
 pub type StableScanExec = SplitScanExec<StableSplits>;
 
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct StableSplits {
     /// What all requests have in common.

@@ -8,9 +8,10 @@ use std::{
     sync::Arc,
 };
 
-use ancho_core::{compute::task, error::Error, json_paths::is_path, row_ids, tree::Tree};
+use ancho_core::{compute::task, error::Error, row_ids, tree::Tree};
 use ancho_proto::v1;
 use ancho_semantics::figures::{Figures, counted};
+use ancho_types::json_paths::is_path;
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{

@@ -33,10 +33,8 @@ use datafusion::{
 
 use self::canonical::Form;
 pub use self::keys::canonicalize_keys;
-#[doc(hidden)]
 pub use self::pushdown::for_storage;
 pub(crate) use self::sliding::SlidingFloats;
-pub use crate::compat::rules::floats::{after_coercion, before_coercion};
 
 /// Scalar functions that every session registers.
 #[must_use]
@@ -51,7 +49,6 @@ pub fn is_key_function(name: &str) -> bool {
 }
 
 /// What that function gives for a value; `None` if it fails.
-#[doc(hidden)]
 #[must_use]
 pub fn key_of(value: &ScalarValue) -> Option<ScalarValue> {
     Some(Form::Key.of_scalar(value).ok()?.unwrap_or_else(|| value.clone()))

@@ -25,7 +25,6 @@ use super::canonical::Form;
 type Predicate = Arc<dyn PhysicalExpr>;
 
 /// A predicate over a table's columns as storage should get it.
-#[doc(hidden)]
 pub fn for_storage(predicate: &Predicate, schema: &Schema) -> Predicate {
     let is_hint = predicate.is::<DynamicFilterPhysicalExpr>();
     let rewritten = Arc::clone(predicate).transform_up(|expr| {

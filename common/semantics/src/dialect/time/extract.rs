@@ -37,7 +37,6 @@ pub fn of_interval(call: &ScalarFunctionArgs) -> Option<Result<ColumnarValue>> {
 }
 
 /// After `year` or `isoyear` as the field of `date_part`, it asks for a year as PostgreSQL counts it: -1 is 1 BC.
-#[doc(hidden)]
 pub const OF_ERA: &str = "_of_era";
 
 pub(crate) fn year_of_era(year: i32) -> i32 {
@@ -66,7 +65,6 @@ pub(crate) fn of_era(call: &ScalarFunctionArgs) -> Option<Result<ColumnarValue>>
 }
 
 /// Whether a field starts over again, so that an infinite date or timestamp has none.
-#[doc(hidden)]
 #[must_use]
 pub fn is_cyclic(field: &str) -> bool {
     let field = field.trim_matches('\'').to_lowercase();

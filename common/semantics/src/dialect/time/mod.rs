@@ -17,7 +17,6 @@ pub mod distant;
 mod distant_truncation;
 mod expressions;
 pub mod extract;
-#[doc(hidden)]
 pub mod infinite_functions;
 pub(crate) mod infinite_operands;
 pub(crate) mod interval_choices;
@@ -32,12 +31,10 @@ pub mod zones;
 use std::sync::Arc;
 
 use ancho_core::calendar::truncation;
-#[doc(hidden)]
-pub use ancho_core::calendar::written_intervals;
+use ancho_core::calendar::written_intervals;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, planner::ExprPlanner};
 
 use super::similar_to;
-pub use crate::compat::rules::time::{after_coercion, before_coercion};
 
 /// Scalar functions that every session registers, in place of built-in ones of the same name.
 #[must_use]

@@ -6,7 +6,6 @@ use datafusion::{common::ScalarValue, logical_expr::Expr};
 use super::path::{self, Step};
 
 /// A chain of such calls, all of one dialect.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct ConstantPath<'a> {
     pub document: &'a Expr,

@@ -33,7 +33,6 @@ use datafusion::{
     },
 };
 
-#[doc(hidden)]
 pub use self::constant_paths::ConstantPath;
 
 /// The function that `CAST(x AS JSON)` becomes.
@@ -41,15 +40,12 @@ pub const CAST: &str = "ancho_json";
 /// The function that `TRY_CAST(x AS JSON)` becomes.
 pub const TRY_CAST: &str = "ancho_try_json";
 /// The function that `CAST(x AS JSON[])` becomes.
-#[doc(hidden)]
 pub const ARRAY_CAST: &str = "ancho_json_list";
 /// The function that `CAST(x AS JSONB[])` becomes in PostgreSQL's dialect.
-#[doc(hidden)]
 pub const JSONB_ARRAY_CAST: &str = "ancho_jsonb_list";
 /// The functions that make JSON of their arguments.
 pub const CONSTRUCTORS: [&str; 5] = ["to_json", "json_array", "json_build_array", "json_object", "json_build_object"];
 /// Those that also embed the elements of a list of `JSON`, which the others quote.
-#[doc(hidden)]
 #[rustfmt::skip]
 pub const JSONB_CONSTRUCTORS: [&str; 15] = [
     "to_jsonb", "jsonb_build_array", "jsonb_build_object", "ancho_to_json", "ancho_json_agg", "ancho_json_array",
@@ -57,13 +53,10 @@ pub const JSONB_CONSTRUCTORS: [&str; 15] = [
     "ancho_pg_json_row", "ancho_spread_json_array", "ancho_spread_json_object", "ancho_pg_json_pretty",
 ];
 /// The function that gives a document the text of a `JSONB`.
-#[doc(hidden)]
 pub const CANONICAL: &str = "ancho_pg_jsonb";
 /// The function by whose results `JSONB` values compare.
-#[doc(hidden)]
 pub const ORDER: &str = "ancho_pg_jsonb_order";
 /// The functions that return a part of their first argument as it is written.
-#[doc(hidden)]
 pub const PARTS: [&str; 2] = ["ancho_pg_json_at", "ancho_pg_json_child"];
 
 #[rustfmt::skip]
@@ -89,13 +82,11 @@ pub fn returns_json(function: &str) -> bool {
         || is_constructor(function)
 }
 
-#[doc(hidden)]
 #[must_use]
 pub fn returns_jsonb(function: &str) -> bool {
     EDITORS.contains(&function) && function.contains("jsonb")
 }
 
-#[doc(hidden)]
 #[must_use]
 pub fn is_constructor(function: &str) -> bool {
     CONSTRUCTORS.contains(&function) || JSONB_CONSTRUCTORS.contains(&function)
@@ -103,7 +94,6 @@ pub fn is_constructor(function: &str) -> bool {
 
 /// Whether a plain path can have several matches. `json_extract` of such a literal is `ancho_json_matches`, and
 /// `json_extract_string` is `ancho_json_match_texts`: they return lists.
-#[doc(hidden)]
 #[must_use]
 pub fn has_wildcard(path: &str) -> bool {
     let is_single =
@@ -112,7 +102,6 @@ pub fn has_wildcard(path: &str) -> bool {
 }
 
 /// The type of the elements of `JSON[]` or `JSONB[]`.
-#[doc(hidden)]
 #[must_use]
 pub fn element_type(array: &SqlType) -> Option<Base> {
     let SqlType::Array(ArrayElemTypeDef::SquareBracket(element, _)) = array else { return None };
@@ -124,7 +113,6 @@ pub fn element_type(array: &SqlType) -> Option<Base> {
 }
 
 /// A call of one of this module's functions.
-#[doc(hidden)]
 pub fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
     static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(functions);
     let function = ALL.iter().find(|function| function.name() == name);
@@ -138,21 +126,18 @@ pub fn embedded(value: Expr) -> Expr {
 }
 
 /// An argument of a constructor in PostgreSQL's dialect, whose structs are rows.
-#[doc(hidden)]
 #[must_use]
 pub fn with_rows(value: Expr) -> Expr {
     named_struct(vec![lit(WITH_ROWS), value])
 }
 
 /// `left || right` of `JSON` values.
-#[doc(hidden)]
 #[must_use]
 pub fn concatenated(left: Expr, right: Expr) -> Expr {
     all_concatenated(vec![left, right])
 }
 
 /// `a || b || …` of two or more `JSON` values.
-#[doc(hidden)]
 #[must_use]
 pub fn all_concatenated(values: Vec<Expr>) -> Expr {
     concat::function().call(values)

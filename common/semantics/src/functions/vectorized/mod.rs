@@ -16,12 +16,10 @@ mod best;
 mod collected;
 mod digests;
 mod finish;
-#[doc(hidden)]
 pub mod frames;
 mod function;
 mod moments;
 mod order;
-#[doc(hidden)]
 pub mod order_codes;
 mod percentiles;
 mod progress;
@@ -29,11 +27,9 @@ mod rule;
 mod strings;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod views;
 
 pub(super) use self::function::registered;
-#[doc(hidden)]
 pub use self::{
     function::collects_rows,
     order::Comparator,

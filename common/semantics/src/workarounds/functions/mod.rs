@@ -8,7 +8,6 @@ mod identity;
 mod list_forms;
 mod list_namesakes;
 mod lists;
-#[doc(hidden)]
 pub mod local_series;
 mod namesakes;
 mod null_slots;
@@ -39,12 +38,9 @@ use self::identity::Identity;
 pub(crate) use self::namesakes::{array_remove, array_replace, upper_hex};
 pub(crate) use self::patched::Patch;
 pub(crate) use self::results::interpolate;
-#[doc(hidden)]
 pub use self::signed::{rank, row_number, window_functions};
-#[doc(hidden)]
 pub use self::windows::IGNORING_NULLS;
 pub(crate) use self::windows::{all_ignoring_nulls, ignoring_nulls};
-pub use crate::compat::rules::functions::{after_coercion, before_coercion};
 
 /// Scalar functions that every session registers, in place of built-in ones of the same name.
 #[must_use]

@@ -43,7 +43,6 @@ pub(super) fn array_length() -> Arc<ScalarUDF> {
 }
 
 /// Window functions that every session registers, in place of built-in ones of the same name.
-#[doc(hidden)]
 pub fn window_functions() -> Vec<Arc<WindowUDF>> {
     let builtins = [row_number_udwf(), rank_udwf(), dense_rank_udwf(), ntile_udwf()];
     builtins.map(|builtin| Arc::new(WindowUDF::from(SignedRank(builtin)))).into()

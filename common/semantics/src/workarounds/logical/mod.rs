@@ -24,9 +24,7 @@ use datafusion::{
 };
 
 pub use self::dependencies::forget as forget_dependencies;
-#[doc(hidden)]
 pub use self::{computed_keys::ComputeSortKeys, join_nulls::RestoreJoinKeys, limits::LimitBelowProjections};
-pub use crate::compat::rules::rules;
 
 type Rule = Arc<dyn OptimizerRule + Send + Sync>;
 type Rewritten = Result<Transformed<LogicalPlan>>;
@@ -52,7 +50,6 @@ const FENCES: [(&str, Fence); 13] = [
 ];
 
 /// A rule of DataFusion's behind its fence, if it has one.
-#[doc(hidden)]
 #[must_use]
 pub fn fenced(rule: Rule) -> Rule {
     match FENCES.iter().find(|(name, _)| *name == rule.name()) {

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::{

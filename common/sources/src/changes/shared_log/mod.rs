@@ -12,7 +12,7 @@ use std::{
     vec,
 };
 
-use ancho_common::{error::Result, source::remote::Remote};
+use ancho_core::{error::Result, source::remote::Remote};
 use ancho_macros::async_trait;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! The events of one table on their way from the hub to its stream.
 use std::{collections::VecDeque, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 

@@ -1,7 +1,8 @@
 //! The Arrow types of Avro types, and builders that read values directly into arrays.
 use std::sync::Arc;
 
-use ancho_common::{digits::digits, text_types::TextType};
+use ancho_core::text_types::TextType;
+use ancho_types::digits::digits;
 use arrow::{
     array::{
         ArrayRef, BinaryBuilder, BooleanBuilder, Decimal256Builder, Float32Builder, Float64Builder, Int64Builder,

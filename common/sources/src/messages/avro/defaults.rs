@@ -1,5 +1,5 @@
 //! Gives the columns that an older schema lacks the defaults of a newer one, as Avro's schema resolution does.
-use ancho_common::convert::find_name;
+use ancho_core::convert::find_name;
 use arrow::datatypes::{DataType, Fields};
 use serde_json::Value;
 

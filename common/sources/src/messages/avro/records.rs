@@ -2,11 +2,11 @@
 //! can. The others of a record form a JSON object, which is read as a JSON message is.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     convert::{EpochUnit, common_type, convert, match_names},
-    files::jsonl::messages::{self, Objects},
     text_types::TextType,
 };
+use ancho_files::jsonl::messages::{self, Objects};
 use arrow::{
     array::{ArrayRef, AsArray, StringViewArray, new_null_array},
     datatypes::{DataType, Field, Fields},

@@ -3,7 +3,7 @@
 //! No catalog has them. If they are forgotten, the stream meets them again.
 use std::collections::BTreeMap;
 
-use ancho_common::source::remote::Remote;
+use ancho_core::source::remote::Remote;
 use arrow::datatypes::FieldRef;
 use parking_lot::Mutex;
 

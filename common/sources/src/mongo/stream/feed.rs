@@ -4,7 +4,7 @@
 //! post-image, the document is read from the snapshot of the update instead.
 use std::time::Duration;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use futures::{
     FutureExt, StreamExt, TryStreamExt,
     stream::{self, BoxStream},

@@ -1,7 +1,7 @@
 //! One followed collection: turns its events into changes.
 use std::{mem, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     source::remote::{
         Remote,

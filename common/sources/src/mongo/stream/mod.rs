@@ -7,7 +7,7 @@ mod reader;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, mongodb::Options},
 };

@@ -1,5 +1,5 @@
 //! The stored place of a collection in the oplog.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::{changes::Position, mongo::values::Ids};

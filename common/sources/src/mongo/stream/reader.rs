@@ -1,7 +1,7 @@
 //! The one reader that the collections of a database share. The events of a transaction have one cluster time.
 use std::{collections::BTreeMap, mem};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use ancho_macros::async_trait;
 use futures::{
     StreamExt, TryStreamExt,

@@ -1,7 +1,7 @@
 //! The tables whose changes reach a followed one through foreign keys, on a server that does not log the effect.
 //!
 //! Where a delete's effect follows from the deleted row alone, the stream has a [`Cascade`](crate::changes::Cascade).
-use ancho_common::error::{ErrorKind, Result};
+use ancho_core::error::{ErrorKind, Result};
 use mysql_async::Row;
 
 use super::{server::account, statement::Name};

@@ -4,7 +4,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use parking_lot::Mutex;
 
 use crate::mysql::{

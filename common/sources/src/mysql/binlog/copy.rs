@@ -5,7 +5,7 @@
 //! shown only once its stream has passed the snapshot.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::Remote,
 };

@@ -4,7 +4,7 @@ use std::{
     mem,
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use mysql_async::binlog::events::{Event as LogEvent, EventData, RowsEventData, TableMapEvent};
 
 use super::{

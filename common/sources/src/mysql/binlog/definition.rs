@@ -1,5 +1,5 @@
 //! What decoding a table's rows needs from the catalog: by default the log has no names of columns, and no labels.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{
         Remote,

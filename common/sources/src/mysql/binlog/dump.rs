@@ -1,7 +1,7 @@
 //! The connection on which the server sends its log.
 use std::time::Duration;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use futures::StreamExt;
 use mysql_async::{BinlogStream, BinlogStreamRequest, Sid, binlog::events::Event};
 use tokio::time::{Instant, timeout_at};

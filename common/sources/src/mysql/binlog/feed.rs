@@ -4,7 +4,7 @@
 //! what came before.
 use std::time::Duration;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 

@@ -1,7 +1,7 @@
 //! One followed table: turns its rows in the log into changes.
 use std::{mem, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, mapping::sets_null, mysql::ConnectOptions},
 };

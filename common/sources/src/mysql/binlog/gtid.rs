@@ -1,7 +1,7 @@
 //! Sets of global transaction identifiers.
 use std::{collections::BTreeMap, ops::Range};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use mysql_async::binlog::events::GtidEvent;
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
 //! The labels of an `ENUM` or `SET`. The log has only their numbers, and the catalog shows emoji as `?` and garbles bytes.
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use mysql_async::Row;
 
 use super::statement::Name;

@@ -25,7 +25,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     release::ClusterVersion,
     source::remote::Remote,

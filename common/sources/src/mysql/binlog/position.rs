@@ -1,5 +1,5 @@
 //! The stored place of a table in the binary log.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::gtid::GtidSet;

@@ -2,7 +2,7 @@
 //! to `gtid_purged`, and the log shows nothing of it.
 use std::{mem, time::Duration};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use tokio::{sync::watch, time::sleep};
 use tokio_util::task::AbortOnDropHandle;
 

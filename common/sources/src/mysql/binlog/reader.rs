@@ -1,5 +1,5 @@
 //! The one reader of the log that the tables of a server share.
-use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_core::error::{Error, ErrorKind, Result};
 use ancho_macros::async_trait;
 use futures::future::BoxFuture;
 

@@ -1,7 +1,7 @@
 //! The server's settings, and how far its log reaches.
 use std::collections::HashMap;
 
-use ancho_common::error::{ErrorKind, Result};
+use ancho_core::error::{ErrorKind, Result};
 
 use super::gtid::GtidSet;
 use crate::{

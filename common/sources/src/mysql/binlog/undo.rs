@@ -1,7 +1,7 @@
 //! Takes changes back out of the rows of a scan.
 use std::{collections::HashMap, mem};
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::{
     array::{BooleanArray, RecordBatch},
     compute::filter_record_batch,

@@ -1,7 +1,7 @@
 //! A connection in replication mode, which `tokio-postgres` does not offer.
 use std::{io, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::remote::postgres::{ConnectSettings, SslMode},
     tls::server_end_point,

@@ -5,7 +5,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use arrow::array::RecordBatch;
 
 pub(super) use self::columns::{Columns, Source};

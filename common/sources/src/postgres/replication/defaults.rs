@@ -1,5 +1,5 @@
 //! The value that older rows have in a column that was added with a constant default.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::array::ArrayRef;
 use postgres_protocol::escape::escape_literal;
 use tokio_postgres::types::Type;

@@ -1,5 +1,5 @@
 //! What the catalog says about a replicated table and its publication, and whether its changes can be followed.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use serde::Deserialize;
 use tokio_postgres::types::Type;
 

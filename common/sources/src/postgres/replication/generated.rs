@@ -1,7 +1,7 @@
 //! Generated columns that the log does not carry. The server computes them again from the values that it does.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, mapping::has_native_types, postgres::ConnectSettings},
 };

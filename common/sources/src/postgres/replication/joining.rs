@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::remote::postgres::{ConnectSettings, wants_event_triggers},
 };

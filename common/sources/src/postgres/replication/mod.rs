@@ -27,7 +27,7 @@ mod wire;
 
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::remote::{
         Remote,

@@ -4,7 +4,7 @@
 //! the shared slot, and its own is dropped once one of those is durable.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::postgres::ConnectSettings,
 };

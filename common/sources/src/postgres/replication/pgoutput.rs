@@ -1,5 +1,5 @@
 //! The messages of streaming replication and of the `pgoutput` plugin, protocol version 1.
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 
 use super::wire::{Lsn, Reader, malformed};
 

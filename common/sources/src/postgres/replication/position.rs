@@ -4,7 +4,7 @@
 //! is hashed must stay as it is.
 use std::fmt::Write;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 
 use super::{
     definition::{Attribute, Definition, Heap},
@@ -245,7 +245,7 @@ pub(super) fn hash(parts: impl Iterator<Item = String>) -> u32 {
 mod tests {
     use std::sync::Arc;
 
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
     use arrow::datatypes::{DataType, Field, Schema};
     use serde_json::json;
 

@@ -4,7 +4,7 @@
 //! an event trigger removes one that loses it, and a poll does so for users who may not create event triggers.
 use std::time::Duration;
 
-use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_core::error::{Error, ErrorKind, Result};
 use tokio::time::{Instant, sleep};
 use tokio_postgres::{Client, types::Type};
 

@@ -1,7 +1,7 @@
 //! Reads one slot for its tables, with one replication connection and one that polls the catalog.
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::remote::postgres::ConnectSettings,
 };

@@ -1,7 +1,7 @@
 //! An ordinary connection to a server that can replicate logically.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::postgres::ConnectSettings,
 };

@@ -1,7 +1,7 @@
 //! The replication slot that the tables of a database share, or that one subscriber has to itself.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     source::remote::{Remote, postgres::ConnectSettings},
 };

@@ -1,7 +1,7 @@
 //! Which transactions a snapshot of a primary sees.
 use std::fmt;
 
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use tokio_postgres::Client;
 
 use super::wire::malformed;

@@ -4,7 +4,7 @@
 //! If this is interrupted, the table finds its slot lost, and is copied again.
 use std::time::Duration;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use tokio::time::{Instant, sleep};
 use tokio_postgres::types::Type;
 

@@ -4,7 +4,7 @@
 //! next poll, and other tables would show their half of later transactions.
 use std::{collections::HashMap, time::Duration};
 
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use tokio::time::{Instant, sleep_until};
 use tokio_postgres::{Statement, types::Type};
 

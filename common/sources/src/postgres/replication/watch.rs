@@ -1,5 +1,5 @@
 //! Looks in the catalog for the changes of tables that the log does not carry.
-use ancho_common::error::{ErrorKind, Result};
+use ancho_core::error::{ErrorKind, Result};
 use tokio_postgres::types::Type;
 
 use super::{

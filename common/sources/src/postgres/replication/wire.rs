@@ -1,7 +1,7 @@
 //! Reads the fields of protocol messages, and writes log sequence numbers.
 use std::fmt;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 
 /// A position in the write-ahead log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,7 +4,7 @@
 //! after the rows whose values it takes, and together if they form a cycle. No row is deleted to make room.
 use std::collections::{BTreeMap, HashSet};
 
-use ancho_common::error::{Condition, Error, Result};
+use ancho_core::error::{Condition, Error, Result};
 use arrow::{
     array::{RecordBatch, UInt64Array},
     compute::take_record_batch,

@@ -6,7 +6,7 @@ mod statement;
 mod text;
 mod unique;
 
-use ancho_common::{
+use ancho_core::{
     calendar::infinity,
     error::{Condition, Error, ErrorKind, Result},
     source::remote::{Remote, mapping::has_native_types, postgres::ConnectSettings},

@@ -1,5 +1,5 @@
 //! Statements over many rows. Each column is one parameter, an array of texts, so no value is ever part of the SQL.
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::{array::RecordBatch, datatypes::Schema};
 use postgres_protocol::escape::escape_identifier;
 

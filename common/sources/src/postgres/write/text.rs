@@ -1,5 +1,5 @@
 //! Values in the text form that PostgreSQL reads.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     postgres::{self, Encoder, Format},
 };

@@ -1,5 +1,5 @@
 //! The unique indexes of a table, and what each allows rows that exchange its values.
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use tokio_postgres::{Client, Row};
 
 use crate::postgres::catalog::{get, rows_of};

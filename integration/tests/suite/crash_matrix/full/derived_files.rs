@@ -1,7 +1,7 @@
 //! An executor's disk fills up during an update that derives a file. With room again it goes on, without a restart.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     cluster::processes::{ProcessBuilder, Processes},
     run, turns, wait_until,

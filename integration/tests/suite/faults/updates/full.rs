@@ -1,7 +1,7 @@
 //! Longer histories, and those that move or lose an executor.
 use std::time::Duration;
 
-use ancho_common::plan::host::ScanPartition;
+use ancho_exec::plan::host::ScanPartition;
 use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns, wait_until};
 use anyhow::{Context, ensure};
 use futures::future::try_join;

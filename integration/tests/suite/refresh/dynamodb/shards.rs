@@ -1,5 +1,5 @@
 //! Shards that close, split and expire, which the emulator lacks. The mock follows the API reference of DynamoDB Streams.
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::ErrorKind,
     source::{

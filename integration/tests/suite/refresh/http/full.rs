@@ -1,7 +1,7 @@
 //! Formats, large files, credentials, limits and the lifetimes of cached responses.
 use std::{fmt::Write, fs, process::Command, sync::Arc, time::Duration};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::wait::wait_until;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use bytes::Bytes;

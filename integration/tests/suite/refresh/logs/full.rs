@@ -5,7 +5,7 @@ mod server;
 
 use std::time::Duration;
 
-use ancho_common::{source::remote::Remote, spec::ClusterSpec};
+use ancho_core::{source::remote::Remote, spec::ClusterSpec};
 use ancho_integration::{Client, client::sorted_rows, wait_until};
 use anyhow::{Context, anyhow, ensure};
 

@@ -4,7 +4,7 @@ mod mapping;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_core::{
     error::{ErrorKind, Result},
     source::{
         Secret,

@@ -4,7 +4,7 @@ mod kinds;
 
 use std::time::Duration;
 
-use ancho_common::postgres::{Encoder, Format, PgType};
+use ancho_core::postgres::{Encoder, Format, PgType};
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, postgres::Postgres, run, turns, wait_until};
 use anyhow::{Context, ensure};
 use arrow::array::RecordBatch;

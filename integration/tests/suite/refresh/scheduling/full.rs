@@ -3,7 +3,7 @@ mod overwritten;
 
 use std::{fs, ops::Range};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     cluster::processes::{ProcessBuilder, Processes, binary},

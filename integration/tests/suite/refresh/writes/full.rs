@@ -7,7 +7,7 @@ mod unique;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     cluster::{

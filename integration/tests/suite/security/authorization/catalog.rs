@@ -1,5 +1,5 @@
 //! PostgreSQL's catalog shows a user nothing of what is not granted.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use anyhow::Result;
 
 use super::{Guarded, column, on_both_ports};

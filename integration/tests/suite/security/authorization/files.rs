@@ -1,7 +1,7 @@
 //! The privilege `READ FILES`, and Ancho's own files, which all lie inside `--local-files` here.
 use std::{fs, os::unix::fs::symlink};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use anyhow::{Context, Result};
 
 use super::{Guarded, column, expect, on_both_ports};

@@ -1,5 +1,5 @@
 //! Who may bring back and read what was dropped, in a cluster without a store.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use anyhow::Result;
 
 use super::{Guarded, column, expect, on_both_ports};

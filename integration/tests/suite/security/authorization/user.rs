@@ -1,7 +1,7 @@
 //! A user who sends SQL to one of the two ports, so that the same cases run on both.
 use std::fmt;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::client::{Client, Failure, first_column};
 use anyhow::Result;
 

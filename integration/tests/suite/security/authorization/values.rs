@@ -1,5 +1,5 @@
 //! A user without `SELECT` finds no value of a table in system tables, statuses and errors.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use anyhow::Result;
 
 use super::{Guarded, column, on_both_ports};

@@ -1,7 +1,7 @@
 //! The ways to call a scheduler, each with the credentials of any caller.
 use std::{net::SocketAddr, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, ErrorKind},
     rpc,
 };

@@ -1,7 +1,7 @@
 //! Every Flight RPC, Flight SQL command and action.
 use std::collections::BTreeSet;
 
-use ancho_scheduler::frontend::auth::rules::FLIGHT_RPCS;
+use ancho_frontend::auth::rules::FLIGHT_RPCS;
 use anyhow::{Context, Result};
 use arrow_flight::{
     Action, Empty, FlightDescriptor,

@@ -1,7 +1,7 @@
 //! The matrix for JWTs, and for users who have only grants.
 use std::time::Duration;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{client::first_column, run, turns};
 use anyhow::{Result, ensure};
 

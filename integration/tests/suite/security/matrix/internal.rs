@@ -2,7 +2,7 @@
 mod full {
     use std::{fs, future::poll_fn, path::Path};
 
-    use ancho_common::tls::{CA_FILE, CERTIFICATE_FILE, KEY_FILE, authority};
+    use ancho_core::tls::{CA_FILE, CERTIFICATE_FILE, KEY_FILE, authority};
     use ancho_integration::{cluster::processes::ProcessBuilder, run, turns};
     use anyhow::{Context, Result, ensure};
     use tonic::{

@@ -1,7 +1,7 @@
 //! Every HTTP route.
 use std::{collections::BTreeSet, fs, path::Path};
 
-use ancho_scheduler::frontend::auth::rules::HTTP_ROUTES;
+use ancho_frontend::auth::rules::HTTP_ROUTES;
 use anyhow::Result;
 
 use super::{

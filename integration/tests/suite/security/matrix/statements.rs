@@ -1,7 +1,8 @@
 //! Every kind of statement, by every way of sending one.
 use std::{collections::BTreeSet, path::Path};
 
-use ancho_scheduler::{Statement, frontend::StatementKind};
+use ancho_frontend::StatementKind;
+use ancho_scheduler::Statement;
 use anyhow::{Context, Result};
 
 use super::{

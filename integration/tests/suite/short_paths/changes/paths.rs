@@ -4,7 +4,7 @@ use std::sync::{
     atomic::{AtomicI64, Ordering},
 };
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, client::sorted_rows, cluster::processes::Processes};
 use anyhow::ensure;
 use arrow::{

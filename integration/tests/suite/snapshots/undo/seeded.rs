@@ -2,7 +2,7 @@
 //! or refuse and change nothing. `ANCHO_UNDO_SEED` picks another seed.
 use std::collections::BTreeMap;
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{Answer, Failure, sorted_rows},

@@ -135,7 +135,7 @@ fn a_trace_spans_the_client_the_scheduler_and_the_executors() {
 mod full {
     use std::fs;
 
-    use ancho_common::tls::{CA_FILE, authority};
+    use ancho_core::tls::{CA_FILE, authority};
 
     use super::*;
 

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use ancho_common::tls::{CERTIFICATE_FILE, KEY_FILE};
+use ancho_core::tls::{CERTIFICATE_FILE, KEY_FILE};
 use axum::{http::HeaderMap, routing::post};
 use bytes::Bytes;
 use opentelemetry_proto::tonic::{

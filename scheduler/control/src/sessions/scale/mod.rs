@@ -3,7 +3,6 @@
 mod leader;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod warehouse;
 
 use std::time::{Duration, Instant};

@@ -19,7 +19,6 @@ use super::{
 };
 
 /// A command of any cluster version. Make it with `into`.
-#[non_exhaustive]
 #[allow(clippy::large_enum_variant, reason = "the large variant is the usual one")]
 #[derive(Clone, PartialEq)]
 pub enum AnyCommand {
@@ -30,7 +29,6 @@ pub enum AnyCommand {
 }
 
 /// The variants of [`Command`] with these names, around a command of any cluster version.
-#[non_exhaustive]
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AnyWrapper {
@@ -54,7 +52,6 @@ pub enum AnyWrapper {
 }
 
 /// An outcome of any cluster version. A released command has only released outcomes.
-#[non_exhaustive]
 #[derive(Clone, PartialEq)]
 pub enum AnyOutcome {
     Released(Outcome),

@@ -49,7 +49,6 @@ pub enum Restores {
     Nothing,
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// Whether the catalog is kept in an object store.
     #[must_use]

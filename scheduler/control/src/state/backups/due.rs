@@ -17,7 +17,6 @@ fn is_at(backup: &Table, location: &SnapshotLocation) -> bool {
     backup.partitions.values().next().is_none_or(|partition| partition.journal_at(location).is_some())
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// A table and those that share a commit with it which their backups lack, directly or through others.
     #[must_use]

@@ -120,7 +120,6 @@ impl StoredBackups {
 
 impl Table {
     /// Whether every partition that was ever written has a journal.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_journaled(&self) -> bool {
         self.partitions.values().all(|partition| partition.version == 0 || partition.journal.is_some())
@@ -146,7 +145,6 @@ fn is_overtaken(uploaded: &Partition, recorded: &Partition) -> bool {
     })
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// Where backups go, if the cluster keeps any.
     #[must_use]

@@ -117,7 +117,6 @@ impl CounterChange {
     }
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// `None` if the counter is missing.
     #[must_use]

@@ -123,7 +123,6 @@ impl Generation {
 impl Table {
     /// Whether it has identity or generated columns. A dataset that mirrors such a table only copies their values.
     #[must_use]
-    #[doc(hidden)]
     pub fn generates(&self) -> bool {
         self.dataset.is_none() && self.params.contains_key(GENERATION)
     }
@@ -132,7 +131,6 @@ impl Table {
     ///
     /// # Errors
     /// `Corrupt` if they cannot be read.
-    #[doc(hidden)]
     pub fn generation(&self) -> Result<Generation> {
         let Some(json) = self.params.get(GENERATION).filter(|_| self.generates()) else {
             return Ok(Generation::default());
@@ -150,7 +148,6 @@ impl Table {
     ///
     /// # Errors
     /// `Invalid` if it is none.
-    #[doc(hidden)]
     pub fn sequence(&self, column: &str) -> Result<Sequence> {
         let generation = self.generation()?;
         match (generation.identities.get(column), self.schema.0.field_with_name(column)) {
@@ -162,7 +159,6 @@ impl Table {
     /// Whether a sequence passes the values that statements supply. In a primary key it must: a generated value that
     /// exists would replace that row.
     #[must_use]
-    #[doc(hidden)]
     pub fn skips_given_values(&self, column: &str, identity: &Identity) -> bool {
         identity.kind == IdentityKind::AutoIncrement || self.primary_key.iter().any(|key| key == column)
     }
@@ -182,14 +178,12 @@ impl ClusterState {
 
     /// Whether a sequence gives values without being told the stored ones.
     #[must_use]
-    #[doc(hidden)]
     pub fn is_sequence_verified(&self, table: TableId, column: &str) -> bool {
         self.counters(table).get(column).is_some_and(|counter| counter.verified)
     }
 
     /// Whether a sequence is known to be beyond `value`.
     #[must_use]
-    #[doc(hidden)]
     pub fn has_sequence_passed(&self, table: &Table, column: &str, value: i64) -> bool {
         let is_current = self.tables.get(&table.id).is_some_and(|now| now.schema_version == table.schema_version);
         let known = self.counters(table.id).remove(column).zip(table.sequence(column).ok());

@@ -173,7 +173,6 @@ fn free_sequence(stored: &(String, NamedSequence)) -> Option<FoundSequence> {
 
 impl Table {
     /// The sequences that belong to its columns.
-    #[doc(hidden)]
     #[must_use]
     pub fn sequences(&self) -> Vec<FoundSequence> {
         let (generation, mut all) = (self.generation().unwrap_or_default(), Vec::new());
@@ -213,7 +212,6 @@ impl Table {
     }
 }
 
-#[doc(hidden)]
 impl ClusterState {
     #[must_use]
     pub fn sequences(&self) -> Vec<FoundSequence> {

@@ -27,7 +27,6 @@ pub(in crate::state) struct LayoutChange {
     former: TableId,
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// The version that a table's last swap made; 0 without one.
     #[must_use]

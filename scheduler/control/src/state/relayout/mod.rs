@@ -169,7 +169,6 @@ impl Relayout {
     }
 }
 
-#[doc(hidden)]
 impl Table {
     /// It holds the future partitions of another table.
     #[must_use]
@@ -215,7 +214,6 @@ impl Table {
     }
 }
 
-#[doc(hidden)]
 impl ClusterState {
     /// The latest relayout of each table.
     pub fn relayouts(&self) -> impl Iterator<Item = (TableId, &Relayout)> {

@@ -11,7 +11,6 @@ use crate::state::{ClusterState, Outcome, SnapshotPart, Table, apply::Applied, u
 
 impl ClusterState {
     /// Whether a snapshot of a table is being made. After a swap it could not be recorded.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_publishing(&self, table: TableId, now_ms: u64) -> bool {
         self.snapshots.leases.get(&table).is_some_and(|lease| lease.holder.is_some() && lease.lasts_at(now_ms))

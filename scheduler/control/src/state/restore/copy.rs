@@ -15,14 +15,12 @@ const REMEDY: &str = "once the original cluster is gone for good, run `ancho clu
 
 impl Catalog {
     /// The store that it was written to.
-    #[doc(hidden)]
     #[must_use]
     pub fn location(&self) -> Option<&SnapshotLocation> {
         self.cluster.snapshots.location.as_ref()
     }
 
     /// As [`ClusterState::is_copy`].
-    #[doc(hidden)]
     #[must_use]
     pub fn is_copy(&self) -> bool {
         self.cluster.original.is_some()
@@ -37,7 +35,6 @@ impl Restore {
 
 impl ClusterState {
     /// Whether it was restored from a copy of a store, and has not taken over from the original.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_copy(&self) -> bool {
         self.recovery.original.is_some()
@@ -47,7 +44,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// `Invalid` in a copy.
-    #[doc(hidden)]
     pub fn check_owns_source(&self, dataset: &str) -> Result<()> {
         if self.is_copy() { Err(Error::invalid(paused(dataset))) } else { Ok(()) }
     }
@@ -56,7 +52,6 @@ impl ClusterState {
     ///
     /// # Errors
     /// `Invalid` if it is one of the original's.
-    #[doc(hidden)]
     pub fn check_not_original(&self, address: &Address) -> Result<()> {
         // A server has many names. Only that of this cluster's store is known to be another than the original's.
         let store = self.snapshots.location.as_ref().map(SnapshotLocation::address);

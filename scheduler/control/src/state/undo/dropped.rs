@@ -99,7 +99,6 @@ impl DroppedTable {
 
 impl Table {
     /// It was dropped, and executors still hold it.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_dropped(&self) -> bool {
         self.name.schema == SCHEMA
@@ -108,13 +107,11 @@ impl Table {
 
 impl ClusterState {
     /// The tables that can be brought back.
-    #[doc(hidden)]
     pub fn dropped_tables(&self) -> impl Iterator<Item = &DroppedTable> {
         self.undo.dropped.values()
     }
 
     /// Those of a name, in the order in which they were dropped.
-    #[doc(hidden)]
     #[must_use]
     pub fn dropped_as(&self, name: &TableName) -> Vec<&DroppedTable> {
         let mut found: Vec<_> = self.dropped_tables().filter(|dropped| dropped.table.name == *name).collect();
@@ -123,7 +120,6 @@ impl ClusterState {
     }
 
     /// A table that exists or can be brought back.
-    #[doc(hidden)]
     #[must_use]
     pub fn live_or_dropped(&self, id: TableId) -> Option<&Arc<Table>> {
         self.tables.get(&id).or_else(|| self.undo.dropped.get(&id).map(|dropped| &dropped.table))

@@ -30,7 +30,6 @@ impl ClusterState {
     }
 
     /// Each remembered grant that can be revoked: user, table and privilege.
-    #[doc(hidden)]
     #[must_use]
     pub fn dropped_grants(&self) -> Vec<(&str, &DroppedTable, Privilege)> {
         let mut found = Vec::new();
@@ -43,7 +42,6 @@ impl ClusterState {
     }
 
     /// The same for grants on columns.
-    #[doc(hidden)]
     pub fn dropped_column_grants(&self) -> impl Iterator<Item = (&DroppedTable, &ColumnGrant)> {
         self.revocable_tables().flat_map(|dropped| dropped.columns.iter().map(move |grant| (dropped, grant)))
     }
@@ -57,7 +55,6 @@ impl ClusterState {
     }
 
     /// Whether a revocation can name this: it exists, or a dropped table has the name.
-    #[doc(hidden)]
     #[must_use]
     pub fn can_revoke_on(&self, object: &Securable) -> bool {
         self.has_securable(object) || self.revocable_tables().any(|dropped| dropped.is_in(object))

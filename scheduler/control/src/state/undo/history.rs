@@ -128,14 +128,12 @@ impl Queue {
 
 impl ClusterState {
     /// Whether superseded versions of a table are kept in an object store.
-    #[doc(hidden)]
     #[must_use]
     pub fn keeps_history(&self, table: &Table) -> bool {
         self.has_journals(table) && !self.undo_retention(table).is_zero()
     }
 
     /// A table, which may be dropped, at the newest commit that its journals have.
-    #[doc(hidden)]
     #[must_use]
     pub fn stored_table(&self, id: TableId) -> Option<&Arc<Table>> {
         let lags = |table: &Arc<Table>| table.durability() != Durability::ObjectStore && !is_leaving(table);
@@ -144,7 +142,6 @@ impl ClusterState {
     }
 
     /// Where the history of a partition is: beside its journal.
-    #[doc(hidden)]
     #[must_use]
     pub fn history_location(&self, table: TableId, partition: PartitionId) -> Option<SnapshotLocation> {
         let stored = self.stored_table(table)?;
@@ -155,13 +152,11 @@ impl ClusterState {
     }
 
     /// All queues.
-    #[doc(hidden)]
     pub fn history_queues(&self) -> impl Iterator<Item = (PartitionId, &Queue)> {
         self.undo.queues.iter().map(|(id, queue)| (*id, queue))
     }
 
     /// What is queued of a partition, oldest first.
-    #[doc(hidden)]
     #[must_use]
     pub fn queued_history(&self, partition: PartitionId) -> &[Arc<Run>] {
         self.undo.queues.get(&partition).map(|queue| queue.runs.as_slice()).unwrap_or_default()

@@ -73,7 +73,6 @@ fn has_name(table: &Table) -> bool {
 
 impl ClusterState {
     /// The table that had a name at a time, if that is recorded. It may not be kept any more.
-    #[doc(hidden)]
     #[must_use]
     pub fn named_at(&self, name: &TableName, at_ms: u64) -> Option<TableId> {
         let all = self.undo.lineages.iter().flat_map(|(id, lineage)| lineage.names.iter().map(move |held| (*id, held)));
@@ -84,7 +83,6 @@ impl ClusterState {
     }
 
     /// Whether a table's past is recorded. That of one that was dropped before cluster version 4 is not.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_lineage(&self, id: TableId) -> bool {
         self.undo.lineages.contains_key(&id)
@@ -120,7 +118,6 @@ impl ClusterState {
     }
 
     /// The version that a table had at a time between its creation and its first write.
-    #[doc(hidden)]
     #[must_use]
     pub fn unwritten_version_at(&self, table: &Table, at_ms: u64) -> Option<u64> {
         let lineage = self.undo.lineages.get(&table.id)?;

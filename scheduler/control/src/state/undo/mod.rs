@@ -111,7 +111,6 @@ pub enum UndoChange {
 
 impl ClusterState {
     /// How long the drop of a table, and a version in its journals, is kept.
-    #[doc(hidden)]
     #[must_use]
     pub fn undo_retention(&self, table: &Table) -> Duration {
         let is_internal = is_internal_schema(&table.name.schema) && !table.is_dropped() && !table.is_former_layout();

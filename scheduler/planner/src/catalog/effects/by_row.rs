@@ -4,10 +4,8 @@
 //! column is complete before the next begins.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
-    plan::{pace::PacedExec, pacing::pace},
-    tree::Tree,
-};
+use ancho_core::tree::Tree;
+use ancho_exec::plan::{pace::PacedExec, pacing::pace};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},

@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     compute::network,
     error::{Condition, Error, Result},
     limits::watch,

@@ -1,7 +1,7 @@
 //! Places the calls with side effects where PostgreSQL makes them, since it matters for which rows they are made.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::tree::{PlanTree, Tree};
+use ancho_core::tree::{PlanTree, Tree};
 use arrow::array::{ArrayRef, BooleanArray};
 use datafusion::{
     common::{

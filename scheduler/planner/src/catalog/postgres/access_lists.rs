@@ -1,5 +1,5 @@
 //! Functions over access lists, whose items are text such as `ann=arw/bob`.
-use ancho_common::error::{Condition, Error, Result};
+use ancho_core::error::{Condition, Error, Result};
 
 use super::{
     lookups::{self, Class},

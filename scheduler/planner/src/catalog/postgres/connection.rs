@@ -1,8 +1,8 @@
 //! What the catalog shows of sessions: `pg_settings`, `pg_stat_activity` and `pg_locks`.
 use std::{collections::BTreeSet, net::SocketAddr};
 
-use ancho_common::{error::Result, postgres::Setting};
 use ancho_control::state::locks::{Lock, LockTarget};
+use ancho_core::{error::Result, postgres::Setting};
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use futures::future::BoxFuture;
 

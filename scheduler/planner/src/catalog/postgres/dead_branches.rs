@@ -2,7 +2,7 @@
 //!
 //! The rows are known while planning. Clients ask about domains, triggers and the like in correlated subqueries, which
 //! are costly to plan, and cannot be planned at all if they are recursive.
-use ancho_common::tree::{PlanTree, Tree};
+use ancho_core::tree::{PlanTree, Tree};
 use datafusion::{
     common::{
         Column, ScalarValue,

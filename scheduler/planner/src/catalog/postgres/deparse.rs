@@ -1,7 +1,7 @@
 //! The usual checks and generated columns in PostgreSQL's words: with its parentheses, and the casts that it adds.
 //!
 //! Every function gives `None` for what it does not know, and then the whole expression is shown as it was written.
-use ancho_common::{
+use ancho_core::{
     dialect::{SqlDialect, folded},
     postgres::{Base, PgType},
 };

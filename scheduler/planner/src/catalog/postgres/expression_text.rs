@@ -1,6 +1,6 @@
 //! Stored expressions as PostgreSQL would print them. Dumps contain that text, and migration tools compare it with their
 //! models.
-use ancho_common::{
+use ancho_core::{
     dialect::NUMERIC_SCALE,
     postgres::{Base, PgType},
     sql_text::{Kind, Scanner, significant},

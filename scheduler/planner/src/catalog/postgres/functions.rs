@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     postgres::{Base, PgType},
 };

@@ -1,8 +1,8 @@
 //! Grants in PostgreSQL's terms: access lists, and the views of privileges in `information_schema`.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_common::identity::ADMIN;
 use ancho_control::state::{EVERYONE, Privilege, Securable, default_grants::NewObjects};
+use ancho_core::identity::ADMIN;
 
 use super::{
     access_lists::PRIVILEGES,

@@ -1,8 +1,8 @@
 //! Indexes as PostgreSQL's catalog shows them, whether they are in use or only stored.
 use std::collections::BTreeMap;
 
-use ancho_common::postgres::{Base, PgType};
 use ancho_control::state::details::{IndexForm, Key, METHODS, ReplicaIdentity};
+use ancho_core::postgres::{Base, PgType};
 
 use super::{
     model::{Catalog, Column, DATABASE_OWNER, Kind, PG_CATALOG_OID, Relation, collation, hashed_oid, quote_ident},

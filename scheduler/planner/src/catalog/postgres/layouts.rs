@@ -1,7 +1,7 @@
 //! The columns of the catalog's tables, which are those of PostgreSQL 15.
 use std::sync::{Arc, LazyLock};
 
-use ancho_common::postgres::{Base, PgType};
+use ancho_core::postgres::{Base, PgType};
 use ancho_sql::ast::catalog_forms::TABLE_OID;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 

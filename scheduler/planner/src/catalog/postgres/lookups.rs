@@ -1,11 +1,11 @@
 //! From the names of objects to their OIDs, and back. What the user may not see does not exist.
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use ancho_common::{
+use ancho_control::state::TEMPORARY_SCHEMA;
+use ancho_core::{
     error::{Condition, Error, Refinement, Result},
     postgres::{Base, PgType},
 };
-use ancho_control::state::TEMPORARY_SCHEMA;
 use datafusion::common::TableReference;
 
 use super::{

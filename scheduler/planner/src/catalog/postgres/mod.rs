@@ -31,14 +31,14 @@ mod view_text;
 
 use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 
-use ancho_common::{
+use ancho_control::state::{Access, ClusterState};
+use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Error, Result},
     postgres::PgType,
     tree::Tree,
     walk::Walk,
 };
-use ancho_control::state::{Access, ClusterState};
 use ancho_sql::{ast::catalog_forms, parse::parse_query};
 use datafusion::{
     catalog::{CatalogProviderList, MemoryCatalogProviderList, information_schema::INFORMATION_SCHEMA_TABLES},

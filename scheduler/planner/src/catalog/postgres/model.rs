@@ -4,15 +4,15 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
-    error::Result,
-    postgres::{Base, PgType},
-};
 use ancho_control::state::{
     Access, ClusterState, ForeignKey, IdentityKind, Owned, Sequence, TableName,
     details::{Details, IndexForm},
     functions::Function,
     is_internal_schema,
+};
+use ancho_core::{
+    error::Result,
+    postgres::{Base, PgType},
 };
 pub(super) use ancho_semantics::functions::quoting::quote_ident;
 use arrow::datatypes::Field;
@@ -298,7 +298,7 @@ impl Column {
     }
 
     pub fn of(field: &Field) -> Self {
-        let enum_type = ancho_common::text_types::MarkedType::enum_of(field);
+        let enum_type = ancho_core::text_types::MarkedType::enum_of(field);
         Self { enum_type, ..Self::new(field.name(), PgType::of(field), PgType::modifier(field)) }
     }
 

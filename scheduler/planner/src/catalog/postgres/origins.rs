@@ -1,8 +1,8 @@
 //! Traces the columns of a result to those of tables and views, which drivers then look up in the catalog.
 use std::sync::Arc;
 
-use ancho_common::{dialect::SqlDialect, postgres::Origin};
 use ancho_control::state::{ClusterState, Table, View};
+use ancho_core::{dialect::SqlDialect, postgres::Origin};
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::{
     common::Column,

@@ -1,11 +1,11 @@
 //! The rows of `pg_catalog`. Tables that are not named here have none.
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use ancho_common::postgres::{Base, PgType};
 use ancho_control::state::{
     IdentityKind,
     details::{METHODS, ReplicaIdentity},
 };
+use ancho_core::postgres::{Base, PgType};
 
 use super::{
     dependencies::{self, PG_CLASS, PG_CONSTRAINT, PG_NAMESPACE},

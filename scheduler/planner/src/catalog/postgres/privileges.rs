@@ -1,9 +1,9 @@
 //! The functions `has_…_privilege` and `pg_has_role`.
-use ancho_common::{
+use ancho_control::state::{Access, EVERYONE, Owned, Privilege, is_temporary_schema};
+use ancho_core::{
     error::{Condition, Error, Result},
     identity::Role,
 };
-use ancho_control::state::{Access, EVERYONE, Owned, Privilege, is_temporary_schema};
 
 use super::{
     lookups::{self, Class},

@@ -1,7 +1,7 @@
 //! The catalog's tables for DataFusion. A scan computes only the columns that it reads.
 use std::{fmt, sync::Arc};
 
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use ancho_macros::async_trait;
 use ancho_sql::ast::catalog_forms::TABLE_OID;
 use arrow::{

@@ -1,7 +1,7 @@
 //! PostgreSQL's types in a plan. `regclass` and its kin are OIDs, and names where they become text or leave the query.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     dialect::Declared,
     postgres::PgType,
     text_types::TextType,

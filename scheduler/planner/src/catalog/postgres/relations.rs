@@ -1,6 +1,6 @@
 //! Turns the tables and views that a user sees into relations and constraints.
-use ancho_common::{alter::visible, dialect::SqlDialect, error::Result, spec::settings::keeps_repeats};
 use ancho_control::state::{ClusterState, Comments, ConstraintKind, Owned, Table, TableName, details::IndexForm};
+use ancho_core::{alter::visible, dialect::SqlDialect, error::Result, spec::settings::keeps_repeats};
 use arrow::datatypes::Schema;
 
 use super::{

@@ -3,8 +3,8 @@
 //! Everyone sees the roles that cannot log in. Only admins see other users.
 use std::collections::BTreeSet;
 
-use ancho_common::identity::{ADMIN, Role};
 use ancho_control::state::{EVERYONE, Owned};
+use ancho_core::identity::{ADMIN, Role};
 
 use super::{
     model::{Catalog, DATABASE_OWNER},

@@ -1,6 +1,6 @@
 //! Functions in the language SQL, as PostgreSQL's catalog shows them.
-use ancho_common::{dialect::SqlDialect, error::Result, postgres::PgType, text_types::ENUM_SCHEMA};
 use ancho_control::state::functions::{Function, FunctionType, Volatility};
+use ancho_core::{dialect::SqlDialect, error::Result, postgres::PgType, text_types::ENUM_SCHEMA};
 
 use super::{
     model::{Catalog, quote_ident},

@@ -1,9 +1,9 @@
 //! Sequences: their relations, the defaults that draw from them, and their rows.
-use ancho_common::{
+use ancho_control::state::{ClusterState, FoundSequence, NamedSequence, Owned, Privilege, TableName};
+use ancho_core::{
     error::Result,
     postgres::{Base, PgType},
 };
-use ancho_control::state::{ClusterState, FoundSequence, NamedSequence, Owned, Privilege, TableName};
 
 use super::{
     dependencies::{PG_ATTRDEF, PG_CLASS},

@@ -1,6 +1,6 @@
 //! The rows of `information_schema`, with PostgreSQL's type names. Views that are not named here have none.
-use ancho_common::postgres::Base;
 use ancho_control::state::IdentityKind;
+use ancho_core::postgres::Base;
 
 use super::{
     PG_CATALOG, granted,

@@ -1,7 +1,7 @@
 //! The values of the catalog's rows and functions, and their conversion to and from Arrow.
 use std::sync::Arc;
 
-use ancho_common::error::Result;
+use ancho_core::error::Result;
 use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, ListArray, StringArray},
     buffer::{NullBuffer, OffsetBuffer},

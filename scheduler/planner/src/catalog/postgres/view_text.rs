@@ -1,13 +1,13 @@
 //! The query of a view as `pg_get_viewdef` gives it: as written, but so that it means the same in the asking session.
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 
-use ancho_common::{
-    dialect::{SqlDialect, folded},
-    walk::{walk_expressions, walk_relations},
-};
 use ancho_control::state::{
     Comments, EnumType, NamedSequence, Schema, TableName, View,
     functions::{Bindings, bound_function},
+};
+use ancho_core::{
+    dialect::{SqlDialect, folded},
+    walk::{walk_expressions, walk_relations},
 };
 use ancho_sql::{
     ast::{catalog_forms::output_names, sequence_calls},

@@ -1,5 +1,5 @@
 //! Finds the columns of a logical plan by which its rows are bucketed. Only costs depend on the answer.
-use ancho_common::key_filter::keeps_keys;
+use ancho_types::key_filter::keeps_keys;
 use datafusion::logical_expr::{Expr, ExprSchemable, JoinType, LogicalPlan};
 
 use crate::{

@@ -1,6 +1,8 @@
 //! Tells which expressions may be evaluated on rows that the query as written would not show them.
-use ancho_common::{digits::digits, plan::parameters, tree::Tree};
+use ancho_core::tree::Tree;
+use ancho_exec::plan::parameters;
 use ancho_semantics::dialect::floats::is_key_function;
+use ancho_types::digits::digits;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, ScalarValue},

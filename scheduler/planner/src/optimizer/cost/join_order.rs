@@ -1,7 +1,8 @@
 //! The rule `ancho_join_order`: rebuilds each region of inner joins in its cheapest order.
 use std::sync::Arc;
 
-use ancho_common::{plan::scan::estimated_width, tree::Tree as _};
+use ancho_core::tree::Tree as _;
+use ancho_exec::plan::scan::estimated_width;
 use datafusion::{
     common::{
         Column, NullEquality, internal_datafusion_err,

@@ -4,7 +4,7 @@
 //! with a condition that must not see other rows than it does.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use datafusion::{
     common::{
         Column, NullEquality, plan_datafusion_err,

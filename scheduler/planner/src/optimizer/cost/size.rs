@@ -1,8 +1,9 @@
 //! The size of a join's input, and what follows from it: the build side and the exchange.
 //!
 //! Join ordering and physical planning both decide here, so that the plan that runs is the one that was costed.
-use ancho_common::{plan::scan::estimated_width, tree::Tree};
 use ancho_control::placement::groups::line_up;
+use ancho_core::tree::Tree;
+use ancho_exec::plan::scan::estimated_width;
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
     datasource::source_as_provider,

@@ -1,7 +1,7 @@
 //! Tells how each call of an aggregate can be computed in two levels.
 use std::sync::Arc;
 
-use ancho_common::exact::sum::checked_sum;
+use ancho_semantics::exact::sum::checked_sum;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::{
     common::DFSchema,

@@ -7,7 +7,7 @@
 mod calls;
 mod plans;
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult},
     error::Result,

@@ -2,7 +2,8 @@
 //!
 //! Sums of floats depend on the order of their additions, and `dense_rank` on the distinct keys of all earlier pieces. Neither
 //! is split, nor is a frame whose rows cannot be counted in advance.
-use ancho_common::{plan::window_pieces::has_extremes, workarounds::logical::unaliased};
+use ancho_exec::plan::window_pieces::has_extremes;
+use ancho_semantics::workarounds::logical::unaliased;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::{
     common::{DFSchema, ScalarValue},

@@ -1,5 +1,5 @@
 //! The rule `ancho_split_hot_windows`: a window partition that has more rows than one stream's share is cut into
-//! [pieces](ancho_common::plan::window_pieces), which are shuffled, sorted and computed like partitions of their own.
+//! [pieces](ancho_exec::plan::window_pieces), which are shuffled, sorted and computed like partitions of their own.
 //!
 //! * `calls` – the functions and frames that can be split, and the rows that they need of other pieces
 //! * `split` – the plan that computes them from pieces
@@ -10,10 +10,8 @@ mod split;
 
 use std::ptr;
 
-use ancho_common::{
-    plan::window_pieces::{HotKey, OrderColumn, encode_order},
-    tree::Tree,
-};
+use ancho_core::tree::Tree;
+use ancho_exec::plan::window_pieces::{HotKey, OrderColumn, encode_order};
 use ancho_semantics::dialect::floats::is_key_function;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult},

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::plan::window_pieces::{COPY_COLUMN, Cutting, WindowPiecesExec};
+use ancho_exec::plan::window_pieces::{COPY_COLUMN, Cutting, WindowPiecesExec};
 use ancho_macros::async_trait;
 use datafusion::{
     catalog::Session,

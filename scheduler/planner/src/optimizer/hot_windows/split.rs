@@ -3,10 +3,8 @@
 //! A copy stands for many rows, so each count becomes a sum of weights, and each sum is that of a column of its own.
 use std::sync::Arc;
 
-use ancho_common::{
-    exact::sum::checked_sum,
-    plan::window_pieces::{Cutting, HotKey, OrderColumn, PIECE_COLUMN, TIE_COLUMN},
-};
+use ancho_exec::plan::window_pieces::{Cutting, HotKey, OrderColumn, PIECE_COLUMN, TIE_COLUMN};
+use ancho_semantics::exact::sum::checked_sum;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{Column, DFSchema, internal_datafusion_err, internal_err},

@@ -1,7 +1,9 @@
 //! Brings conditions on path columns into the place and form in which a scan tests them on encoded values and bounds.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{json_paths::is_path, tree::Tree, workarounds::logical::unaliased};
+use ancho_core::tree::Tree;
+use ancho_semantics::workarounds::logical::unaliased;
+use ancho_types::json_paths::is_path;
 use datafusion::{
     common::{
         Column, DFSchema, ScalarValue,

@@ -1,4 +1,4 @@
-//! Turns constant paths into `JSON` columns into [scan columns](ancho_common::json_paths) (decision 0082).
+//! Turns constant paths into `JSON` columns into [scan columns](ancho_types::json_paths) (decision 0082).
 //!
 //! It runs on the finished logical plan, so cached plans, look-ups by key and the reads of a transaction know only the table's
 //! own columns. [`provide`] brings a path's column up from its scan, and [`filters`] prepares conditions on it for the scan.
@@ -10,12 +10,9 @@ mod provide;
 
 use std::sync::Arc;
 
-use ancho_common::{
-    expressions::try_changed,
-    json_paths::{Part, is_json, is_value_type},
-    tree::Tree,
-};
+use ancho_core::{expressions::try_changed, tree::Tree};
 use ancho_semantics::functions::json::ConstantPath;
+use ancho_types::json_paths::{Part, is_json, is_value_type};
 use datafusion::{
     common::{
         Column, ScalarValue,

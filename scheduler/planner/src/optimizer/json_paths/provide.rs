@@ -3,11 +3,11 @@
 //! Computing that column cannot fail, and it is NULL where the document is. So it may pass filters, policies and outer joins.
 use std::sync::Arc;
 
-use ancho_common::{
-    json_paths::{Lookup, Part, PathColumn, is_json},
+use ancho_semantics::{
+    functions::{json::ConstantPath, marker::Marker},
     workarounds::logical::unaliased,
 };
-use ancho_semantics::functions::{json::ConstantPath, marker::Marker};
+use ancho_types::json_paths::{Lookup, Part, PathColumn, is_json};
 use datafusion::{
     common::{Column, DFSchema},
     datasource::provider_as_source,

@@ -9,7 +9,8 @@ mod routes;
 
 use std::sync::Arc;
 
-use ancho_common::{tree::Tree, workarounds::casts::is_unsafe_in_scan};
+use ancho_core::tree::Tree;
+use ancho_semantics::workarounds::casts::is_unsafe_in_scan;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     config::ConfigOptions,

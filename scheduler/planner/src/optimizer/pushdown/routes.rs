@@ -1,7 +1,7 @@
 //! The way of columns through the nodes of a physical plan, from a node's output to its children, by index.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::workarounds::barrier::BarrierExec;
+use ancho_semantics::workarounds::barrier::BarrierExec;
 use datafusion::{
     common::{JoinSide, JoinType},
     error::Result,

@@ -2,7 +2,7 @@
 //!
 //! A decorrelated subquery groups a whole table, though the outer query may need few of its groups. The aggregate's input
 //! gets a semi join with a copy of the selective table that the join's keys come from.
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use datafusion::{
     common::TableReference,
     error::Result,

@@ -1,7 +1,8 @@
 //! Semi joins with a copy of the subplan that a join's keys come from.
 use std::sync::Arc;
 
-use ancho_common::{tree::Tree, workarounds::logical::unaliased};
+use ancho_core::tree::Tree;
+use ancho_semantics::workarounds::logical::unaliased;
 use datafusion::{
     common::{Column, JoinConstraint, JoinType, NullEquality},
     error::Result,

@@ -1,5 +1,6 @@
 //! Which expressions may be evaluated twice, or for rows that they did not see before.
-use ancho_common::{tree::Tree, workarounds::logical::unaliased};
+use ancho_core::tree::Tree;
+use ancho_semantics::workarounds::logical::unaliased;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::{
     common::{

@@ -4,11 +4,9 @@
 //! shuffle both inputs, so the scan gets a broadcast semi join with a copy of the keys.
 use std::sync::Arc;
 
-use ancho_common::{
-    plan::join_filters::{MAX_INDEX_KEYS, MAX_LOOKUP_ROWS},
-    tree::Tree,
-};
 use ancho_control::state::ClusterState;
+use ancho_core::tree::Tree;
+use ancho_exec::plan::join_filters::{MAX_INDEX_KEYS, MAX_LOOKUP_ROWS};
 use datafusion::{
     common::{Column, JoinConstraint, JoinType, NullEquality},
     error::Result,

@@ -1,5 +1,6 @@
 //! Follows columns down a plan, along the inputs to which a filter on them could be pushed.
-use ancho_common::{tree::Tree, workarounds::logical::unaliased};
+use ancho_core::tree::Tree;
+use ancho_semantics::workarounds::logical::unaliased;
 use datafusion::{
     common::{
         Column, DFSchema, JoinType,

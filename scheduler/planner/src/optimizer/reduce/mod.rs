@@ -27,7 +27,7 @@ pub(crate) mod scan_keys;
 pub(crate) mod semi_joins;
 mod sweep;
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult},
     error::Result,

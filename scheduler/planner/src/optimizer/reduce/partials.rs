@@ -1,7 +1,7 @@
 //! Splits the calls of an aggregate into partial results, and combines those above a join.
 use std::sync::Arc;
 
-use ancho_common::{exact::sum::checked_sum, workarounds::logical::unaliased};
+use ancho_semantics::{exact::sum::checked_sum, workarounds::logical::unaliased};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::{
     common::{Column, DFSchema, ScalarValue},

@@ -2,7 +2,7 @@
 //! or of which only the nearest is kept. Correlated subqueries have these forms.
 use std::sync::Arc;
 
-use ancho_common::workarounds::logical::unaliased;
+use ancho_semantics::workarounds::logical::unaliased;
 use datafusion::{
     common::{JoinType, ScalarValue},
     error::Result,

@@ -2,7 +2,8 @@
 //!
 //! A join filter ends at an exchange. So a scan beyond one gets a broadcast semi join with a copy of the selective
 //! subplan that the keys come from, and the filter of that join reaches it. Either input can be reduced this way.
-use ancho_common::{key_filter::is_filter_type, tree::Tree};
+use ancho_core::tree::Tree;
+use ancho_types::key_filter::is_filter_type;
 use datafusion::{
     common::NullEquality,
     error::Result,

@@ -1,5 +1,5 @@
 //! Runs the analysis and the logical phase, without the rules for nodes that a plan does not have.
-use ancho_common::tree::PlanTree;
+use ancho_core::tree::PlanTree;
 use ancho_semantics::workarounds::logical::simplify_expressions;
 use ancho_sql::logical::result_types;
 use datafusion::{

@@ -17,7 +17,6 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
-#[doc(hidden)]
 pub use self::table::PHASES;
 use super::{hints::is_enabled, reduce::exchanges::Exchanges};
 use crate::{refusal::PlanResult, statistics::Estimator};
@@ -29,7 +28,6 @@ type PhysicalFunction = fn(Plan, &ConfigOptions) -> Result<Plan>;
 pub(super) type CostRule = fn(LogicalPlan, &Estimator, &Exchanges) -> Result<LogicalPlan>;
 
 /// A row of the table.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Entry {
     pub name: &'static str,
@@ -148,8 +146,7 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
 ///
 /// # Errors
 /// It is beyond a limit, or has a form that is not supported.
-#[doc(hidden)]
-pub fn rewrite(plan: LogicalPlan, session: &SessionState) -> ancho_common::error::Result<LogicalPlan> {
+pub fn rewrite(plan: LogicalPlan, session: &SessionState) -> ancho_core::error::Result<LogicalPlan> {
     let plan = ancho_sql::passes::run_enabled_on_plan(plan, &|name| is_enabled(session, name))?;
     Ok(crate::catalog::effects::place_calls(plan)?)
 }

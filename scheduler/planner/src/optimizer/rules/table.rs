@@ -3,7 +3,7 @@
 //! Before it, [`ancho_sql::passes`] has turned the statement into a plan. The logical phase repeats; the others run once.
 use std::sync::Arc;
 
-use ancho_common::{operators::replace, plan::pace::PacedExec};
+use ancho_exec::{operators::replace, plan::pace::PacedExec};
 use ancho_semantics::{
     dialect::floats::canonicalize_keys,
     exact::decimal_kernels::DecimalKernels,

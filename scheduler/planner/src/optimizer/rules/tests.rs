@@ -1,5 +1,6 @@
 //! The table agrees with the rules that it names, and with DataFusion's lists, which an upgrade may change.
-use ancho_common::{operators, workarounds::options::DISABLED_RULE};
+use ancho_exec::operators;
+use ancho_semantics::workarounds::options::DISABLED_RULE;
 use datafusion::optimizer::Analyzer;
 
 use super::*;

@@ -1,5 +1,5 @@
 //! Whether sharing an optimized subplan is likely to be cheaper than running its copies.
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use datafusion::{
     common::Column,
     logical_expr::{Expr, LogicalPlan},

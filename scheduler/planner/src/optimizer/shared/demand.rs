@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::{
     common::{DFSchema, TableReference, tree_node::TreeNodeRecursion},

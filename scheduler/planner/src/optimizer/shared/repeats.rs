@@ -1,7 +1,7 @@
 //! Finds and replaces the equal subplans of a plan that is not optimized yet.
 use std::collections::HashMap;
 
-use ancho_common::tree::PlanTree;
+use ancho_core::tree::PlanTree;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     error::Result,

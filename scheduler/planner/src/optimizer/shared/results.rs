@@ -1,7 +1,7 @@
 //! Takes the gathered rows out of a plan and puts them back, so that the plan cache holds no rows.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::tree::PlanTree;
+use ancho_core::tree::PlanTree;
 use datafusion::{
     common::{
         TableReference,

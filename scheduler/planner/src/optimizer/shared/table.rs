@@ -69,7 +69,7 @@ impl SharedTable {
         self.batches
             .iter()
             .flat_map(RecordBatch::columns)
-            .any(|column| ancho_common::calendar::infinity::occurs_in(column))
+            .any(|column| ancho_core::calendar::infinity::occurs_in(column))
     }
 
     pub(crate) fn holds_no_rows(&self) -> bool {

@@ -5,11 +5,9 @@
 //! the guard has seen each of them on its owner.
 use std::{cmp::Ordering, sync::Arc};
 
-use ancho_common::{
-    partition::key,
-    plan::{host::ScanPartition, scan::CayenneScanExec},
-};
 use ancho_control::state::{ClusterState, ColumnSummary};
+use ancho_core::partition::key;
+use ancho_exec::plan::{host::ScanPartition, scan::CayenneScanExec};
 use arrow::datatypes::{DataType, Schema};
 use datafusion::{
     error::Result,

@@ -4,14 +4,12 @@
 //! * If the build side reads only small tables, each task computes all of it from its executor's cache.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::{
-    plan::{
-        scan::{CayenneScanExec, estimated_width},
-        stable_scan::small_table::SmallTableExec,
-    },
-    workarounds::barrier::BarrierExec,
-};
 use ancho_control::state::ClusterState;
+use ancho_exec::plan::{
+    scan::{CayenneScanExec, estimated_width},
+    stable_scan::small_table::SmallTableExec,
+};
+use ancho_semantics::workarounds::barrier::BarrierExec;
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
     error::Result,

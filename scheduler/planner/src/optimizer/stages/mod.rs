@@ -20,7 +20,7 @@ mod tasks;
 
 use std::sync::Arc;
 
-use ancho_common::tree::Tree;
+use ancho_core::tree::Tree;
 use datafusion::{
     error::Result,
     execution::SessionState,
@@ -37,7 +37,6 @@ use self::{
     tasks::{SCHEDULER_ROWS, Tasks},
 };
 use super::{colocate, exchanges, hints::is_enabled, hot_windows, indexed_groups};
-pub use crate::compat::rules::Switch;
 use crate::{distribute::topology::Topology, optimizer::cost::size::largest_input, statistics::Estimator};
 
 /// Shuffles one input of a join to the buckets of the other.

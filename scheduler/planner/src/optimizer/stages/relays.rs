@@ -4,14 +4,12 @@
 //! each producer and one for each consumer, instead of one for each pair.
 use std::{cell::Cell, sync::Arc};
 
-use ancho_common::{
-    plan::{
-        exchange::{SendExec, Sending},
-        scan::{CayenneScanExec, estimated_width},
-    },
-    workarounds::barrier::BarrierExec,
-};
 use ancho_control::state::ClusterState;
+use ancho_exec::plan::{
+    exchange::{SendExec, Sending},
+    scan::{CayenneScanExec, estimated_width},
+};
+use ancho_semantics::workarounds::barrier::BarrierExec;
 use datafusion::{
     error::Result,
     physical_plan::{

@@ -4,7 +4,7 @@
 //! streams of a task, and with its filters on the probe side's scans.
 use std::sync::Arc;
 
-use ancho_common::plan::bucket_route::{BucketRoute, tokens};
+use ancho_exec::plan::bucket_route::{BucketRoute, tokens};
 use datafusion::{error::Result, physical_expr::PhysicalExpr, physical_plan::joins::HashJoinExec};
 use datafusion_distributed::NetworkBoundaryExt;
 

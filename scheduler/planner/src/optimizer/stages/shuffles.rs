@@ -5,14 +5,12 @@
 //! that is there already joins the stage, below a local repartition. The others are shuffled to the buckets.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    plan::{
-        bucket_route::{BucketRoute, tokens},
-        scan::CayenneScanExec,
-    },
-    workarounds::barrier::BarrierExec,
-};
 use ancho_control::state::ClusterState;
+use ancho_exec::plan::{
+    bucket_route::{BucketRoute, tokens},
+    scan::CayenneScanExec,
+};
+use ancho_semantics::workarounds::barrier::BarrierExec;
 use datafusion::{
     error::Result,
     physical_expr::{Partitioning, PhysicalExpr},

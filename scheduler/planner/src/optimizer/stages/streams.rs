@@ -1,5 +1,5 @@
 //! Gives a query over few rows fewer streams than the executors have cores. Each stream has its own buffers and messages.
-use ancho_common::plan::parameters::revealed;
+use ancho_exec::plan::parameters::revealed;
 use datafusion::{
     execution::SessionState,
     logical_expr::{

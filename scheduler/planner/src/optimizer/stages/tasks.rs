@@ -7,14 +7,12 @@
 //! * A stage that joins shuffled rows gets tasks and streams likewise, but it stays on the executors.
 use std::sync::Arc;
 
-use ancho_common::{
-    plan::{
-        exchange::ReceiveExec, group_top_n::GroupTopNExec, pace::PacedExec, scan::CayenneScanExec,
-        stable_scan::small_table::SmallTableExec,
-    },
-    workarounds::barrier::BarrierExec,
-};
 use ancho_control::state::ClusterState;
+use ancho_exec::plan::{
+    exchange::ReceiveExec, group_top_n::GroupTopNExec, pace::PacedExec, scan::CayenneScanExec,
+    stable_scan::small_table::SmallTableExec,
+};
+use ancho_semantics::workarounds::barrier::BarrierExec;
 use datafusion::{
     error::Result,
     physical_expr::Partitioning,

@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{
+use ancho_core::{
     convert::convert,
     error::{Error, Result},
 };

@@ -1,5 +1,5 @@
 //! Merged changes have the effect of the same changes applied one by one.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use arrow::{
     array::{AsArray, Int64Array},
     datatypes::{DataType, Int64Type},

@@ -1,7 +1,8 @@
 //! What `apply` and `refresh` do to a `cdc:` dataset. Neither discards rows.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Command, Dataset, Table, TableName, fixed_difference};
+use ancho_core::{
     alter::ColumnChange,
     clock::now_ms,
     durability::DURABILITY,
@@ -9,7 +10,6 @@ use ancho_common::{
     source::remote::mapping,
     spec::DatasetSpec,
 };
-use ancho_control::state::{ClusterState, Command, Dataset, Table, TableName, fixed_difference};
 use ancho_frontend::caller::Caller;
 use ancho_sources::changes::Position;
 use arrow::datatypes::{Field, Schema};

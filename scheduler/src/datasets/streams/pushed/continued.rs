@@ -4,8 +4,8 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::error::{Error, Result};
 use ancho_control::state::Table;
+use ancho_core::error::{Error, Result};
 use ancho_sources::{
     changes::{Changes, Operation},
     push::Sent,

@@ -9,13 +9,13 @@ mod continued;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{
+use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_core::{
     clock::now_ms,
     error::{Condition, Error, ErrorKind, Result},
     source::remote::{cdc::Push, mapping},
     spec::DatasetSpec,
 };
-use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_sources::{changes::Followed, push::Decoder};
 use arrow::datatypes::{Field, FieldRef, Schema};
 use futures::{FutureExt, future::BoxFuture};

@@ -3,7 +3,7 @@ mod parts;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     limits::too_large,
     sql_text::Text,

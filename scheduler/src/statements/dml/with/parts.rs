@@ -1,5 +1,5 @@
 //! Splits a statement with DML in `WITH` into ordinary statements, each of which can read the results of the earlier ones.
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     limits::too_large,
     sql_text::{Text, Verb, significant},

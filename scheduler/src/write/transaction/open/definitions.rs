@@ -5,15 +5,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_control::state::{
+    AddedCommand, ClusterState, EnumChange, EnumType, Table,
+    definitions::{Definitions, Displaced, Step, pending_schema},
+};
+use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     limits::too_large,
     text_types::MarkedType,
-};
-use ancho_control::state::{
-    AddedCommand, ClusterState, EnumChange, EnumType, Table,
-    definitions::{Definitions, Displaced, Step, pending_schema},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::reads::ReadSet;

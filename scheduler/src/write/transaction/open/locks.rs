@@ -5,12 +5,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{error::Error, ids::TableId};
 use ancho_control::state::{
     ClusterState,
     definitions::Step,
     locks::{LockMode, LockTarget},
 };
+use ancho_core::{error::Error, ids::TableId};
 use ancho_frontend::session::Session;
 use ancho_planner::reads::ReadSet;
 use futures::future::join_all;

@@ -1,11 +1,11 @@
 //! The savepoints of a transaction. Reads stay recorded after a rollback to one, since the client has seen them.
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::{
+use ancho_control::state::definitions::Displaced;
+use ancho_core::{
     error::{Error, Refinement, Result},
     limits::too_large,
 };
-use ancho_control::state::definitions::Displaced;
 
 use super::{Inner, OwnWrites, Transaction, Transactions};
 use crate::write::rewind::WriteLog;

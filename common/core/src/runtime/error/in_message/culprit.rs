@@ -17,7 +17,6 @@ pub enum Culprit<'a> {
 
 impl Error {
     /// What the message points at: a position, or else a name. It is a hint for people, which a crafted name can mislead.
-    #[doc(hidden)]
     #[must_use]
     pub fn culprit(&self) -> Option<Culprit<'_>> {
         if self.condition == Some(Condition::Syntax) && self.message.ends_with(", found: EOF") {
@@ -27,14 +26,12 @@ impl Error {
     }
 
     /// Whether it points at a token, or at the end of the statement.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_position(&self) -> bool {
         matches!(self.culprit(), Some(Culprit::Token(..) | Culprit::End))
     }
 
     /// The same error at the start of `span`, if it is about the statement's text and has no position yet.
-    #[doc(hidden)]
     #[must_use]
     pub fn at(mut self, span: Span) -> Self {
         let is_in_text = match self.kind {
@@ -51,14 +48,12 @@ impl Error {
     }
 
     /// Whether it is `cause`, perhaps after a [`context`](Self::context).
-    #[doc(hidden)]
     #[must_use]
     pub fn is_caused_by(&self, cause: &Self) -> bool {
         self.message.strip_suffix(&cause.message).is_some_and(|context| context.is_empty() || context.ends_with(": "))
     }
 
     /// The same error at another line and column, or at none.
-    #[doc(hidden)]
     #[must_use]
     pub fn at_position(mut self, position: Option<(usize, usize)>) -> Self {
         let words = |(line, column): (usize, usize)| format!(" at Line: {line}, Column: {column}");
@@ -72,7 +67,6 @@ impl Error {
     }
 
     /// The unknown or ambiguous name, whether or not the error has a position.
-    #[doc(hidden)]
     #[must_use]
     pub fn unresolved_name(&self) -> Option<&str> {
         let (start, end) = match (self.condition, self.kind) {
@@ -90,7 +84,6 @@ impl Error {
     }
 
     /// The same error without the columns that it suggests for an unknown one.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_suggested_columns(mut self) -> Self {
         const UNKNOWN: &str = " does not exist here";
@@ -104,7 +97,6 @@ impl Error {
     }
 
     /// The name that a definition cannot give, since it is taken.
-    #[doc(hidden)]
     #[must_use]
     pub fn taken_name(&self) -> Option<&str> {
         const ENDS: [&str; 4] = [" of table ", " already exists", " exists", " is the name of "];

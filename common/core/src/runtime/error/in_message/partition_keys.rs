@@ -4,7 +4,6 @@ use crate::runtime::error::{Error, ErrorKind};
 impl Error {
     /// Whether it reports trouble with a partition of `table`. Only the text tells: refusals are stored in the cluster
     /// state, and older executors send their own.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_quote_partition_key(&self, table: &str) -> bool {
         let is_trouble = matches!(

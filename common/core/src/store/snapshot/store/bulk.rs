@@ -19,7 +19,6 @@ const BATCH: usize = 1000;
 
 impl SnapshotStore {
     /// The objects below a folder, in no particular order. A page is requested when the one before has been taken.
-    #[doc(hidden)]
     pub fn objects<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<Listed>> {
         match &self.backend {
             Backend::Folder(root) => {
@@ -40,7 +39,6 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// As [`list`](Self::list).
-    #[doc(hidden)]
     pub async fn children(&self, folder: &str) -> Result<(Vec<String>, Vec<Listed>)> {
         match &self.backend {
             Backend::Folder(root) => self.on_disk(root, folder, |root, key| root.children(key)).await,
@@ -62,7 +60,6 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// As [`remove`](Self::remove). Some may be removed then.
-    #[doc(hidden)]
     pub async fn remove_all(&self, keys: &[String]) -> Result<()> {
         for batch in keys.chunks(BATCH) {
             self.remove_batch(batch).await?;
@@ -96,7 +93,6 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// As [`remove_all`](Self::remove_all).
-    #[doc(hidden)]
     pub async fn remove_where(&self, folder: &str, mut is_unused: impl FnMut(&Listed) -> bool) -> Result<usize> {
         let (mut objects, mut batch, mut removed) = (self.objects(folder), Vec::new(), 0);
         while let Some(object) = objects.try_next().await? {

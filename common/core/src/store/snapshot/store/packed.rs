@@ -32,7 +32,6 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// Those of [`read`](Self::read) and of [`PackIndex::decode`].
-    #[doc(hidden)]
     pub async fn pack_index(&self, pack: &Listed) -> Result<PackIndex> {
         let last = |bytes: u64| pack.bytes.saturating_sub(bytes)..pack.bytes;
         let mut end = Bytes::new();

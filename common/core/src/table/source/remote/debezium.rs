@@ -18,7 +18,6 @@ const CLIENT_ID: &str = "kafka_sasl_oauthbearer_client_id";
 const CLIENT_SECRET: &str = "kafka_sasl_oauthbearer_client_secret";
 const SCOPE: &str = "kafka_sasl_oauthbearer_scope";
 const EXTENSIONS: &str = "kafka_sasl_oauthbearer_extensions";
-#[doc(hidden)]
 pub const RENAMED_COLUMNS: &str = "debezium_renamed_columns";
 
 /// Those that need cluster version 3.
@@ -131,7 +130,6 @@ impl KafkaOptions {
 }
 
 /// OAuth's client credentials grant.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct OAuth {
     pub is_used: bool,
@@ -143,7 +141,6 @@ pub struct OAuth {
 }
 
 /// [`KafkaOptions`], whose fields are released, and the later options.
-#[doc(hidden)]
 pub struct TopicOptions {
     pub kafka: KafkaOptions,
     /// The paths of the client's PEM files; both or neither.

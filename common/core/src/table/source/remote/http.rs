@@ -1,6 +1,5 @@
 //! The parameters of an HTTP source: a file at a URL, or an API whose requests a query chooses.
 mod headers;
-#[doc(hidden)]
 pub mod pagination;
 mod requests;
 mod retries;
@@ -216,7 +215,6 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
 }
 
 /// Where the responses of an API have their rows.
-#[doc(hidden)]
 #[must_use]
 pub fn json_path(remote: &Remote) -> Option<JsonPath> {
     JsonPath::parse(&as_written(remote.params.get(JSON_PATH)?)).ok()

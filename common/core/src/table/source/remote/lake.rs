@@ -7,7 +7,6 @@ mod tests;
 
 use std::{collections::BTreeMap, time::Duration};
 
-#[doc(hidden)]
 pub use self::catalog::signing;
 pub use self::{catalog::Catalog, checks::problems};
 use self::{
@@ -27,7 +26,6 @@ use crate::{
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The value of a setting, by its name without a prefix.
-#[doc(hidden)]
 pub fn resolved(remote: &Remote, name: &str) -> Result<Option<String>> {
     param(remote, name).as_ref().map(Secret::resolve).transpose()
 }

@@ -57,7 +57,6 @@ impl Switch {
 
 impl Remote {
     /// The parameters of its connector, without those that all sources have.
-    #[doc(hidden)]
     pub fn own_params(&self) -> impl Iterator<Item = (&String, &Secret)> {
         self.params.iter().filter(|(key, _)| !is_shared(key))
     }

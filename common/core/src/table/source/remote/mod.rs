@@ -1,31 +1,20 @@
 //! Sources that are not plain files: databases, change streams, lake tables and HTTP endpoints.
-#[doc(hidden)]
 pub mod cdc;
-#[doc(hidden)]
 pub mod databricks;
 pub mod debezium;
-#[doc(hidden)]
 pub mod dynamodb;
-#[doc(hidden)]
 pub mod flight_sql;
 pub mod http;
-#[doc(hidden)]
 pub mod kafka;
-#[doc(hidden)]
 pub mod kind;
 pub mod lake;
-#[doc(hidden)]
 pub mod localpod;
-#[doc(hidden)]
 pub mod mapping;
-#[doc(hidden)]
 pub mod messages;
-#[doc(hidden)]
 pub mod mongodb;
 pub mod mysql;
 pub mod postgres;
 mod rules;
-#[doc(hidden)]
 pub mod schema_registry;
 
 use std::collections::BTreeMap;
@@ -72,7 +61,6 @@ pub struct Problem {
 
 impl Remote {
     /// Which connector reads it. Use it instead of the field, which cannot hold every kind.
-    #[doc(hidden)]
     #[must_use]
     pub fn kind(&self) -> kind::RemoteKind {
         match self.kind {

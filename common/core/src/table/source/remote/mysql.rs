@@ -155,7 +155,6 @@ impl fmt::Debug for ConnectOptions {
 ///
 /// # Errors
 /// A variable is not set.
-#[doc(hidden)]
 pub fn is_verify_ca(remote: &Remote) -> Result<bool> {
     let param = |key: &str| remote.params.get(key).map(Secret::resolve).transpose();
     let in_url = param(CONNECTION_STRING)?.and_then(|text| url_settings(&text).ok()).unwrap_or_default();

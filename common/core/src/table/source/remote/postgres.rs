@@ -64,7 +64,6 @@ pub struct ConnectOptions {
 }
 
 /// All settings of a connection. Released programs build [`ConnectOptions`], so that can get no more fields.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq)]
 pub struct ConnectSettings {
     options: ConnectOptions,
@@ -256,14 +255,12 @@ pub fn is_ignored(key: &str) -> bool {
 }
 
 /// Whether `char(n)` values lose their padding, if that is stated. A stored definition that does not say keeps it.
-#[doc(hidden)]
 #[must_use]
 pub fn trims_char(remote: &Remote) -> Option<bool> {
     CHAR_PADDING.get(remote)
 }
 
 /// Whether a change stream creates event triggers in the source, if its user may.
-#[doc(hidden)]
 #[must_use]
 pub fn wants_event_triggers(remote: &Remote) -> bool {
     remote.params.get(EVENT_TRIGGERS.key) != Some(&Secret::new(EVENT_TRIGGERS.off))

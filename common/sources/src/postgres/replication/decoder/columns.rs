@@ -1,7 +1,7 @@
 //! Finds the followed columns in the rows of the log, and builds their arrays.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::{
     array::RecordBatch,
     datatypes::{Field, Schema},

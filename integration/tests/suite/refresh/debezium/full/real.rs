@@ -1,7 +1,7 @@
 //! Apache Kafka, and Debezium in Kafka Connect, which follows a PostgreSQL. One test has them, as they take long to start.
 use std::time::{Duration, Instant};
 
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{
     Client,
     cluster::in_process::ClusterBuilder,

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::{
+use ancho_core::{
     clock::now_ms,
     error::ErrorKind,
     source::{

@@ -1,7 +1,7 @@
 //! MongoDB: a replica set of one member.
 use std::{fs, os::unix::fs::PermissionsExt, process::Command, time::Duration};
 
-use ancho_common::{error::ErrorKind, source::Secret};
+use ancho_core::{error::ErrorKind, source::Secret};
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns, wait_until};
 use ancho_macros::async_trait;
 use ancho_sources::{

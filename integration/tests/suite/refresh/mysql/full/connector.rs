@@ -1,7 +1,7 @@
 //! The connector by itself: names, refusals, filters, consistency, TLS and passwords.
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     error::ErrorKind,
     source::{
         Secret,

@@ -1,5 +1,5 @@
 //! DDL that needs no copy, generated columns, and tables without a key, on PostgreSQL 15 and 18.
-use ancho_common::source::remote::mapping::read_unsupported_as_text;
+use ancho_core::source::remote::mapping::read_unsupported_as_text;
 use ancho_sources::changes::shared_log::SharedLog;
 
 use super::{

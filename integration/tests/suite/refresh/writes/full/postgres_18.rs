@@ -1,5 +1,5 @@
 //! Following a table of PostgreSQL 18 does not make the application's own writes fail.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{cluster::in_process::ClusterBuilder, postgres::Postgres, run, turns, wait_until};
 use anyhow::ensure;
 use serde_json::Value;

@@ -1,5 +1,5 @@
 //! Writes to source tables with triggers, identity columns, columns that the dataset lacks, and unusual values.
-use ancho_common::error::ErrorKind;
+use ancho_core::error::ErrorKind;
 use ancho_integration::{cluster::in_process::ClusterBuilder, postgres::Postgres, run, turns};
 use anyhow::ensure;
 

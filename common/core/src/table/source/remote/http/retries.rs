@@ -40,7 +40,6 @@ impl Default for Retries {
 
 impl Retries {
     /// Up to `max` retries within `max_duration`, with delays that double.
-    #[doc(hidden)]
     #[must_use]
     pub fn exponential(max: usize, max_duration: Duration) -> Self {
         Self { max, backoff: Backoff::Exponential, max_duration: Some(max_duration), ..Self::default() }

@@ -78,7 +78,6 @@ impl Catalog {
 }
 
 /// The service's name, and the region and credentials, with which requests to the catalog are signed.
-#[doc(hidden)]
 pub fn signing(remote: &Remote) -> Result<Option<(String, S3Options)>> {
     let (service, region) = aws_host(remote).unzip();
     let is_implied = service.is_some() && !has_bearer(remote) && !is(remote, "sigv4_enabled", "false");

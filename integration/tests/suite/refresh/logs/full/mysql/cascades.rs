@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::release::ClusterVersion;
+use ancho_core::release::ClusterVersion;
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use ancho_sources::table::ScanRequest;
 use anyhow::{Context, ensure};

@@ -1,1 +1,0 @@
-"""Reads the public Rust API from source, for `tests/released_api` and `tidy`."""

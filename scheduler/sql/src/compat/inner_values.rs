@@ -1,1 +1,0 @@
-//! A released path without items. The binder types the lists of `VALUES` inside a write.
