@@ -114,32 +114,17 @@ impl Executor {
     /// # Errors
     /// As [`start`](Self::start).
     pub async fn start_with(options: ExecutorOptions, host_options: HostOptions) -> Result<ExecutorHandle> {
-        Self::starting(options, host_options, None).await
-    }
-
-    /// As [`start`](Self::start), for a member of a compute group.
-    ///
-    /// # Errors
-    /// As [`start`](Self::start).
-    pub async fn start_in_group(options: ExecutorOptions, group: String) -> Result<ExecutorHandle> {
-        compute_group::check_name(&group).map_err(|error| Error::Options(error.message))?;
-        Self::starting(options, HostOptions::default(), Some(group)).await
+        Self::starting(options, host_options).await
     }
 
     // An `async fn` is compiled in each crate that awaits it. A boxed one is compiled here.
-    fn starting(
-        options: ExecutorOptions,
-        host_options: HostOptions,
-        group: Option<String>,
-    ) -> BoxFuture<'static, Result<ExecutorHandle>> {
-        Box::pin(Self::assemble(options, host_options, group))
+    fn starting(options: ExecutorOptions, host_options: HostOptions) -> BoxFuture<'static, Result<ExecutorHandle>> {
+        Box::pin(Self::assemble(options, host_options))
     }
 
-    async fn assemble(
-        options: ExecutorOptions,
-        host_options: HostOptions,
-        group: Option<String>,
-    ) -> Result<ExecutorHandle> {
+    async fn assemble(options: ExecutorOptions, host_options: HostOptions) -> Result<ExecutorHandle> {
+        let group = options.group.clone();
+        group.as_deref().map(compute_group::check_name).transpose().map_err(|error| Error::Options(error.message))?;
         let dir = options.data_dir.clone();
         let data_dir = tokio::task::spawn_blocking(move || DataDir::open(&dir))
             .await

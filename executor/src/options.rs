@@ -37,6 +37,8 @@ pub struct ExecutorOptions {
     pub restore: RestoreLimits,
     /// Failure domain it stands in: replicas are spread over these.
     pub zone: Option<String>,
+    /// The compute group that it is a member of.
+    pub group: Option<String>,
     /// Where Prometheus finds `/metrics`; nowhere if `None`.
     pub metrics: Option<SocketAddr>,
 }
@@ -75,6 +77,7 @@ impl ExecutorOptions {
             copy_bytes_per_second: None,
             restore: RestoreLimits::default(),
             zone: None,
+            group: None,
             metrics: None,
         }
     }

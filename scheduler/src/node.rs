@@ -24,7 +24,7 @@ use ancho_exec::plan::{
     running::RunningQueries,
     session::{WorkerParts, worker_with_sources},
 };
-use ancho_frontend::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle, postgres::PostgresOptions};
+use ancho_frontend::{FrontendOptions, Frontends, FrontendsHandle, postgres::PostgresOptions};
 use ancho_planner::session::Sessions;
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use futures::future::BoxFuture;
@@ -99,40 +99,6 @@ pub struct SchedulerOptions {
     pub streams: Option<usize>,
     /// Bytes for the parts of queries that run here; 2 GiB unless set.
     pub memory_bytes: Option<usize>,
-}
-
-impl SchedulerOptions {
-    /// A group of one on free loopback ports.
-    #[must_use]
-    pub fn new(data_dir: impl Into<PathBuf>) -> Self {
-        let any = SocketAddr::from(([127, 0, 0, 1], 0));
-        let sessions = SessionOptions::default();
-        Self {
-            data_dir: data_dir.into(),
-            node_id: None,
-            internal: any,
-            flight: any,
-            http: Some(any),
-            metrics: None,
-            advertise_url: None,
-            peers: BTreeMap::new(),
-            session_ttl: sessions.ttl,
-            failover_after: sessions.failover_after,
-            restart_grace: sessions.restart_grace,
-            placement: sessions.placement,
-            copies_per_executor: sessions.moving.copies_per_target,
-            partition_wait: Duration::from_secs(30),
-            local_files: Vec::new(),
-            transaction_idle: Duration::from_secs(300),
-            streams: None,
-            memory_bytes: None,
-        }
-    }
-}
-
-/// Settings that came after [`SchedulerOptions`], where a new field would break callers that list them all.
-#[derive(Debug, Clone)]
-pub struct StartOptions {
     /// Longest time for planning one statement.
     pub planning_timeout: Duration,
     /// With this URL, a scheduler that is no member forms no group: it waits until that scheduler's cluster adds it.
@@ -164,9 +130,31 @@ pub struct StartOptions {
     pub postgres: PostgresOptions,
 }
 
-impl Default for StartOptions {
-    fn default() -> Self {
+impl SchedulerOptions {
+    /// A group of one on free loopback ports.
+    #[must_use]
+    pub fn new(data_dir: impl Into<PathBuf>) -> Self {
+        let any = SocketAddr::from(([127, 0, 0, 1], 0));
+        let sessions = SessionOptions::default();
         Self {
+            data_dir: data_dir.into(),
+            node_id: None,
+            internal: any,
+            flight: any,
+            http: Some(any),
+            metrics: None,
+            advertise_url: None,
+            peers: BTreeMap::new(),
+            session_ttl: sessions.ttl,
+            failover_after: sessions.failover_after,
+            restart_grace: sessions.restart_grace,
+            placement: sessions.placement,
+            copies_per_executor: sessions.moving.copies_per_target,
+            partition_wait: Duration::from_secs(30),
+            local_files: Vec::new(),
+            transaction_idle: Duration::from_secs(300),
+            streams: None,
+            memory_bytes: None,
             planning_timeout: DEFAULT_PLANNING_TIME,
             join: None,
             default_replicas: 1,
@@ -213,58 +201,22 @@ impl Scheduler {
     /// # Errors
     /// A setting, the directory or a peer contradicts another, or an address is taken.
     pub async fn start(options: SchedulerOptions) -> Result<SchedulerHandle> {
-        Self::start_with_planning_timeout(options, DEFAULT_PLANNING_TIME).await
-    }
-
-    /// As [`Self::start`], with the longest time for planning one statement. It is not a field of the options, since a
-    /// new field would break callers that list them all.
-    ///
-    /// # Errors
-    /// As [`Self::start`].
-    pub async fn start_with_planning_timeout(
-        options: SchedulerOptions,
-        planning_timeout: Duration,
-    ) -> Result<SchedulerHandle> {
-        Self::start_with(options, StartOptions { planning_timeout, ..StartOptions::default() }).await
-    }
-
-    /// As [`Self::start`], with all settings.
-    ///
-    /// # Errors
-    /// As [`Self::start`].
-    pub async fn start_with(options: SchedulerOptions, more: StartOptions) -> Result<SchedulerHandle> {
-        Self::starting(options, more).await
+        Self::starting(options).await
     }
 
     // An `async fn` is compiled in each crate that awaits it. A boxed one is compiled here.
-    fn starting(options: SchedulerOptions, more: StartOptions) -> BoxFuture<'static, Result<SchedulerHandle>> {
-        Box::pin(Self::assemble(options, more))
+    fn starting(options: SchedulerOptions) -> BoxFuture<'static, Result<SchedulerHandle>> {
+        Box::pin(Self::assemble(options))
     }
 
-    async fn assemble(options: SchedulerOptions, more: StartOptions) -> Result<SchedulerHandle> {
-        let StartOptions {
-            statement_timeout,
-            admission,
-            planning_timeout,
-            join,
-            default_replicas,
-            growth,
-            spool_bytes,
-            election_timeout,
-            refresh_concurrency,
-            auth,
-            audit_log,
-            restrict_local_files,
-            private_files,
-            advertise_flight_url,
-            postgres,
-        } = more;
+    async fn assemble(options: SchedulerOptions) -> Result<SchedulerHandle> {
+        let default_replicas = options.default_replicas;
         let most = ancho_core::durability::MAX_REPLICAS;
         if !(1..=most).contains(&default_replicas) {
             return Err(Error::invalid(format!("--default-replicas must be from 1 to {most}, not {default_replicas}")));
         }
-        advertise_flight_url.as_deref().map(check_flight_url).transpose()?;
-        let audit = AuditLog::open(audit_log.as_deref())?;
+        options.advertise_flight_url.as_deref().map(check_flight_url).transpose()?;
+        let audit = AuditLog::open(options.audit_log.as_deref())?;
         if options.metrics.is_some() {
             // Before any task starts: what is set without a recorder is lost.
             ancho_core::recorder::start()?;
@@ -272,7 +224,7 @@ impl Scheduler {
         let started = Instant::now();
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
-        let node = RaftNode::start_or_join(raft_options(&options, &internal_url, election_timeout)?, join).await?;
+        let node = RaftNode::start_or_join(raft_options(&options, &internal_url)?, options.join.clone()).await?;
         let stop = CancellationToken::new();
         let stop_on_drop = stop.clone().drop_guard();
 
@@ -340,12 +292,12 @@ impl Scheduler {
             options.local_files.clone().into(),
             options.placement.tolerance,
         );
-        (engine.audit, engine.local_files.binds_admins) = (audit, restrict_local_files);
-        engine.local_files.private = private_files.into_iter().chain(audit_log).collect();
-        engine.stores_scram = auth.as_ref().is_some_and(|auth| auth.scram);
-        engine.max_connections = postgres.max_connections;
-        engine.set_growth(growth);
-        engine.spools = Budget::quota(spool_bytes);
+        (engine.audit, engine.local_files.binds_admins) = (audit, options.restrict_local_files);
+        engine.local_files.private = options.private_files.into_iter().chain(options.audit_log).collect();
+        engine.stores_scram = options.auth.as_ref().is_some_and(|auth| auth.scram);
+        engine.max_connections = options.postgres.max_connections;
+        engine.set_growth(options.growth);
+        engine.spools = Budget::quota(options.spool_bytes);
         let engine = Arc::new(engine);
         engine.registry.serve(&calls);
         engine.filter_counts.serve(&calls);
@@ -365,8 +317,9 @@ impl Scheduler {
             short::describe_metrics();
             spool::describe_metrics();
         }
-        let mut extras = FrontendExtras::default();
-        extras.transaction_idle = options.transaction_idle;
+        let mut clients = FrontendOptions::new(options.flight);
+        (clients.http, clients.metrics) = (options.http, options.metrics);
+        clients.transaction_idle = options.transaction_idle;
         let duties = node.duties().scope(stop);
         let parts = Parts {
             node: node.clone(),
@@ -376,29 +329,27 @@ impl Scheduler {
             cluster: Arc::new(engine.as_cluster()),
             compute: compute.clone(),
             absence: Absence::new(options.failover_after, options.restart_grace),
-            refresh_concurrency,
+            refresh_concurrency: options.refresh_concurrency,
             started,
-            has_quorum: options.metrics.map(|_| Arc::clone(&extras.has_quorum)),
+            has_quorum: options.metrics.map(|_| Arc::clone(&clients.has_quorum)),
         };
         duties::start(&duties, &parts);
-        extras.duties = duties.clone();
-        extras.peers = Some(engine.registry.share_jobs(&calls, extras.jobs.clone()));
-        extras.cancels = engine.registry.share_cancels(&calls);
+        clients.duties = duties.clone();
+        clients.peers = Some(engine.registry.share_jobs(&calls, clients.jobs.clone()));
+        clients.cancels = engine.registry.share_cancels(&calls);
         let exposed: Vec<SocketAddr> =
-            [options.flight].into_iter().chain(options.http).chain(postgres.address).collect();
-        extras.postgres = postgres;
-        warn_if_exposed(&exposed, auth.is_some(), ancho_core::tls::is_served_on(Port::Flight));
-        if let Some(auth) = auth {
-            extras.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
+            [options.flight].into_iter().chain(options.http).chain(options.postgres.address).collect();
+        clients.postgres = options.postgres;
+        warn_if_exposed(&exposed, options.auth.is_some(), ancho_core::tls::is_served_on(Port::Flight));
+        if let Some(auth) = options.auth {
+            clients.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
         }
         let peers = engine.peers();
-        let frontends = Frontends::serve(
-            Arc::new(SchedulerSql::new(engine, compute, admission, statement_timeout, planning_timeout)),
-            FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },
-            extras,
-        )
-        .await?;
-        peers.announce(&calls, advertise_flight_url.unwrap_or_else(|| flight_url(&self_url, frontends.flight_addr)));
+        let sql =
+            SchedulerSql::new(engine, compute, options.admission, options.statement_timeout, options.planning_timeout);
+        let frontends = Frontends::serve(Arc::new(sql), clients).await?;
+        let flight_url = options.advertise_flight_url.unwrap_or_else(|| flight_url(&self_url, frontends.flight_addr));
+        peers.announce(&calls, flight_url);
         tracing::info!(internal = %internal_url, flight = %frontends.flight_addr, "scheduler started");
         Ok(SchedulerHandle {
             node,
@@ -455,7 +406,8 @@ fn check_flight_url(text: &str) -> Result<()> {
     )))
 }
 
-fn raft_options(options: &SchedulerOptions, url: &str, (min, max): (Duration, Duration)) -> Result<RaftOptions> {
+fn raft_options(options: &SchedulerOptions, url: &str) -> Result<RaftOptions> {
+    let (min, max) = options.election_timeout;
     if min < Duration::from_millis(200) || min >= max || max > Duration::from_secs(60) {
         return Err(Error::invalid(format!(
             "--election-timeout-min must be below --election-timeout-max, and both from 200ms to 60s, not {min:?} and {max:?}"

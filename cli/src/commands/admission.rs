@@ -1,7 +1,7 @@
 //! The flags of `ancho scheduler` that limit statements.
 use std::time::Duration;
 
-use ancho_scheduler::node::StartOptions;
+use ancho_scheduler::SchedulerOptions;
 
 use crate::values::duration;
 
@@ -22,7 +22,7 @@ pub struct AdmissionArgs {
 }
 
 impl AdmissionArgs {
-    pub fn apply(&self, options: &mut StartOptions) {
+    pub fn apply(&self, options: &mut SchedulerOptions) {
         options.statement_timeout = self.statement_timeout.unwrap_or_default();
         options.admission.max_concurrent = self.max_concurrent_statements.unwrap_or(options.admission.max_concurrent);
         options.admission.follows_cores = self.max_concurrent_statements.is_none();

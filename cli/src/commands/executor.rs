@@ -134,10 +134,8 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     options.copy_bytes_per_second = args.copy_rate;
     options.restore = RestoreLimits { memory_bytes: args.restore_memory, partitions: args.restores.into() };
     options.zone = args.zone;
-    let handle = match args.group {
-        Some(group) => Executor::start_in_group(options, group).await?,
-        None => Executor::start(options).await?,
-    };
+    options.group = args.group;
+    let handle = Executor::start(options).await?;
     handle.configure_scrub(args.scrub.options());
     handle.limit_disk_cache(args.disk_cache);
     let scheme = tls_flags::scheme(Port::Metrics);

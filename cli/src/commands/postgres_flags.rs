@@ -1,7 +1,7 @@
 //! The scheduler's flags for the PostgreSQL port.
 use std::{net::IpAddr, time::Duration};
 
-use ancho_scheduler::node::StartOptions;
+use ancho_scheduler::SchedulerOptions;
 
 use crate::values::duration;
 
@@ -24,7 +24,7 @@ pub(super) struct PostgresArgs {
 
 impl PostgresArgs {
     /// `options` must have their authentication already.
-    pub(super) fn apply(&self, bind: IpAddr, options: &mut StartOptions) -> anyhow::Result<()> {
+    pub(super) fn apply(&self, bind: IpAddr, options: &mut SchedulerOptions) -> anyhow::Result<()> {
         options.postgres.address = self.postgres_port.map(|port| (bind, port).into());
         options.postgres.max_connections = self.postgres_max_connections.into();
         options.postgres.login_timeout = self.postgres_login_timeout;

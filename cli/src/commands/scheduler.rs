@@ -8,7 +8,7 @@ use std::{
 
 use ancho_control::placement::{PlacementPolicy, growth::GrowthPolicy};
 use ancho_core::{machine::DefaultMemory, rpc::node_url, tls::Port};
-use ancho_scheduler::{Scheduler, SchedulerOptions, node::StartOptions};
+use ancho_scheduler::{Scheduler, SchedulerOptions};
 
 use super::{
     admission::AdmissionArgs,
@@ -145,23 +145,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let export = args.otlp.start("scheduler")?;
     tls_flags::install(&args.tls, &args.client_tls, args.bind)?;
     let ready_file = args.ready_file.clone();
-    let mut more = StartOptions::default();
-    more.planning_timeout = args.planning_timeout;
-    more.join = args.join.clone().filter(|url| !url.is_empty());
-    more.refresh_concurrency = args.refresh_concurrency.into();
-    more.restrict_local_files = args.restrict_local_files;
-    let secrets = [&args.tls.tls_dir, &args.client_tls.tls_key, &args.auth.admin_password_file];
-    more.private_files = secrets.into_iter().flatten().cloned().collect();
-    more.advertise_flight_url = args.advertise_flight_url.clone();
-    more.audit_log = args.audit_log.clone();
-    more.default_replicas = args.default_replicas;
-    more.growth = GrowthPolicy { rows: args.spread_rows, bytes: args.spread_size };
-    more.election_timeout = (args.election_timeout_min, args.election_timeout_max);
-    more.spool_bytes = args.spool_size;
-    more.auth = args.auth.options()?;
-    args.postgres.apply(args.bind, &mut more)?;
-    args.admission.apply(&mut more);
-    let handle = Scheduler::start_with(options(args)?, more).await?;
+    let handle = Scheduler::start(options(args)?).await?;
     let optional = |name: &str, port: Port, address: Option<SocketAddr>| {
         address.map_or(String::new(), |a| format!(", {name} {}://{a}", tls_flags::scheme(port)))
     };
@@ -209,8 +193,8 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
         }
     }
     let at = |port| SocketAddr::new(args.bind, port);
-    Ok(SchedulerOptions {
-        data_dir: args.data_dir,
+    let secrets = [&args.tls.tls_dir, &args.client_tls.tls_key, &args.auth.admin_password_file];
+    let mut options = SchedulerOptions {
         node_id: args.node_id,
         internal: at(args.internal_port),
         flight: at(args.flight_port),
@@ -232,7 +216,23 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
         transaction_idle: args.transaction_idle,
         streams: args.streams,
         memory_bytes: args.memory.or_else(|| usize::try_from(DefaultMemory::alone().scheduler).ok()),
-    })
+        planning_timeout: args.planning_timeout,
+        join: args.join.filter(|url| !url.is_empty()),
+        refresh_concurrency: args.refresh_concurrency.into(),
+        restrict_local_files: args.restrict_local_files,
+        private_files: secrets.into_iter().flatten().cloned().collect(),
+        advertise_flight_url: args.advertise_flight_url,
+        audit_log: args.audit_log,
+        default_replicas: args.default_replicas,
+        growth: GrowthPolicy { rows: args.spread_rows, bytes: args.spread_size },
+        election_timeout: (args.election_timeout_min, args.election_timeout_max),
+        spool_bytes: args.spool_size,
+        auth: args.auth.options()?,
+        ..SchedulerOptions::new(args.data_dir)
+    };
+    args.postgres.apply(args.bind, &mut options)?;
+    args.admission.apply(&mut options);
+    Ok(options)
 }
 
 fn bytes_or_zero(text: &str) -> Result<u64, String> {

@@ -7,7 +7,7 @@ use std::{
 };
 
 use ancho_executor::{Executor, ExecutorHandle, ExecutorOptions};
-use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, node::StartOptions};
+use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions};
 use anyhow::Context;
 use futures::future::try_join_all;
 use tempfile::TempDir;
@@ -24,7 +24,7 @@ pub struct ClusterBuilder {
     memory_bytes: u64,
     disk_reserve_bytes: Option<u64>,
     fixes_streams: bool,
-    more: StartOptions,
+    spread_rows: Option<u64>,
 }
 
 impl Default for ClusterBuilder {
@@ -37,7 +37,7 @@ impl Default for ClusterBuilder {
             memory_bytes: 0,
             disk_reserve_bytes: None,
             fixes_streams: true,
-            more: StartOptions::default(),
+            spread_rows: None,
         }
     }
 }
@@ -46,7 +46,7 @@ impl ClusterBuilder {
     /// As the schedulers' `--spread-rows`.
     #[must_use]
     pub fn spread_rows(mut self, rows: u64) -> Self {
-        self.more.growth.rows = rows;
+        self.spread_rows = Some(rows);
         self
     }
 
@@ -116,11 +116,14 @@ impl ClusterBuilder {
     ///
     /// # Errors
     /// A node does not start, or the cluster is not ready in time.
-    pub async fn start(mut self) -> anyhow::Result<Cluster> {
-        self.more.postgres.address = Some((Ipv4Addr::LOCALHOST, 0).into());
+    pub async fn start(self) -> anyhow::Result<Cluster> {
         let dir = tempfile::Builder::new().prefix("ancho-").tempdir().context("make a folder for the cluster")?;
-        let options = self.scheduler_options(dir.path())?;
-        let schedulers = start_schedulers(&options, &self.more).await?;
+        let mut options = self.scheduler_options(dir.path())?;
+        for options in &mut options {
+            options.postgres.address = Some((Ipv4Addr::LOCALHOST, 0).into());
+            options.growth.rows = self.spread_rows.unwrap_or(options.growth.rows);
+        }
+        let schedulers = start_schedulers(&options).await?;
         let urls: Vec<String> = options.iter().map(|o| format!("http://{}", o.internal)).collect();
         let template = ExecutorOptions {
             streams: u32::try_from(self.options.streams)?,
@@ -129,16 +132,8 @@ impl ClusterBuilder {
             ..ExecutorOptions::new(dir.path(), urls)
         };
         let version_retention = self.version_retention;
-        let mut cluster = Cluster {
-            options,
-            more: self.more,
-            schedulers,
-            executors: Vec::new(),
-            template,
-            version_retention,
-            started: 0,
-            dir,
-        };
+        let mut cluster =
+            Cluster { options, schedulers, executors: Vec::new(), template, version_retention, started: 0, dir };
         for _ in 0..self.options.executors {
             cluster.start_executor().await?;
         }
@@ -177,7 +172,6 @@ impl ClusterBuilder {
 /// A running cluster. Its folder goes with it.
 pub struct Cluster {
     options: Vec<SchedulerOptions>,
-    more: StartOptions,
     schedulers: Vec<SchedulerHandle>,
     executors: Vec<ExecutorHandle>,
     template: ExecutorOptions,
@@ -287,7 +281,7 @@ impl Cluster {
         for options in &mut self.options {
             options.streams = Some(streams);
         }
-        self.schedulers = start_schedulers(&self.options, &self.more).await?;
+        self.schedulers = start_schedulers(&self.options).await?;
         self.wait_ready().await
     }
 
@@ -318,9 +312,9 @@ fn flight_url(options: &SchedulerOptions) -> String {
 }
 
 /// Together: the members of a group that forms wait for one another.
-async fn start_schedulers(options: &[SchedulerOptions], more: &StartOptions) -> anyhow::Result<Vec<SchedulerHandle>> {
+async fn start_schedulers(options: &[SchedulerOptions]) -> anyhow::Result<Vec<SchedulerHandle>> {
     let starts = options.iter().map(|options| async {
-        let started = Scheduler::start_with(options.clone(), more.clone()).await;
+        let started = Scheduler::start(options.clone()).await;
         started.with_context(|| format!("start scheduler {:?}", options.node_id))
     });
     try_join_all(starts).await

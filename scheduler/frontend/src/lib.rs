@@ -50,11 +50,8 @@ pub mod statements;
 pub mod status;
 
 pub use self::{
-    server::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle},
-    service::{
-        CatalogListing, PreparedStatement, QueryStream, Readiness, SharedService, SqlService, StatementKind, TableInfo,
-        TableType,
-    },
+    server::{FrontendOptions, Frontends, FrontendsHandle},
+    service::{CatalogListing, PreparedStatement, QueryStream, Readiness, StatementKind, TableInfo, TableType},
 };
 
 #[cfg(test)]

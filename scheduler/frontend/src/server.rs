@@ -50,7 +50,7 @@ const MAX_HEADER_LIST_BYTES: u32 = 64 * 1024;
 /// How long open calls may go on after a shutdown began.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
-/// Where to listen. Port 0 takes a free one.
+/// Where to listen, and what the front ends share. Port 0 takes a free one.
 #[derive(Debug, Clone)]
 pub struct FrontendOptions {
     /// Flight SQL; by convention port 50051.
@@ -59,11 +59,6 @@ pub struct FrontendOptions {
     pub http: Option<SocketAddr>,
     /// Prometheus, by convention port 9090; `None` leaves it out.
     pub metrics: Option<SocketAddr>,
-}
-
-/// Optional parts of the front ends.
-#[derive(Debug, Clone, Default)]
-pub struct FrontendExtras {
     /// Checks the credentials of clients. Without it, every client is admin.
     pub authenticator: Option<SharedAuthenticator>,
     /// The sessions of both front ends.
@@ -82,6 +77,27 @@ pub struct FrontendExtras {
     pub cancels: Cancels,
 }
 
+impl FrontendOptions {
+    /// Flight SQL alone, without authentication.
+    #[must_use]
+    pub fn new(flight: SocketAddr) -> Self {
+        Self {
+            flight,
+            http: None,
+            metrics: None,
+            authenticator: None,
+            sessions: Sessions::default(),
+            jobs: Jobs::default(),
+            peers: None,
+            transaction_idle: Duration::ZERO,
+            has_quorum: Arc::default(),
+            duties: Supervisor::default(),
+            postgres: PostgresOptions::default(),
+            cancels: Cancels::default(),
+        }
+    }
+}
+
 /// Starts front ends.
 pub struct Frontends;
 
@@ -90,21 +106,17 @@ impl Frontends {
     ///
     /// # Errors
     /// A socket cannot be opened, or the metrics recorder cannot be installed.
-    pub async fn serve(
-        service: Arc<dyn Service>,
-        options: FrontendOptions,
-        extras: FrontendExtras,
-    ) -> Result<FrontendsHandle> {
+    pub async fn serve(service: Arc<dyn Service>, options: FrontendOptions) -> Result<FrontendsHandle> {
         let (flight, flight_addr) = listen("flight", options.flight).await?;
         let http = listen_if("http", options.http).await?;
         let metrics = listen_if("metrics", options.metrics).await?;
-        let postgres = listen_if("postgres", extras.postgres.address).await?;
+        let postgres = listen_if("postgres", options.postgres.address).await?;
         if metrics.is_some() {
             // Before the first statement: a gauge that misses an increment stays negative.
             start_recorder()?;
         }
         let stop = CancellationToken::new();
-        let mut tasks = vec![serve_flight(flight, service.clone(), &extras, stop.clone())];
+        let mut tasks = vec![serve_flight(flight, service.clone(), &options, stop.clone())];
         let draining = CancellationToken::new();
         let mut handle = FrontendsHandle {
             flight_addr,
@@ -118,27 +130,27 @@ impl Frontends {
         if let Some((listener, addr)) = postgres {
             handle.postgres_addr = Some(addr);
             let server = postgres::Server {
-                options: extras.postgres.clone(),
+                options: options.postgres.clone(),
                 statements: Statements::over(service.clone(), postgres::SLICE_BYTES, RequestContext::of_client(None)),
-                authenticator: extras.authenticator.clone(),
-                sessions: extras.sessions.clone(),
-                cancels: extras.cancels.clone(),
+                authenticator: options.authenticator.clone(),
+                sessions: options.sessions.clone(),
+                cancels: options.cancels.clone(),
                 stop: handle.stop.clone(),
             };
             tasks.push(tokio::spawn(server.serve(listener)));
         }
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
-            let routes = router_over(service, extras.sessions.clone(), extras.jobs.clone(), extras.peers.clone())
+            let routes = router_over(service, options.sessions.clone(), options.jobs.clone(), options.peers.clone())
                 .layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
-            let routes = protect_http(routes, extras.authenticator.clone());
+            let routes = protect_http(routes, options.authenticator.clone());
             tasks.push(serve_http("http", Listener::new(listener, Port::Http), routes, handle.stop.clone()));
         }
         if let Some((listener, addr)) = metrics {
             handle.metrics_addr = Some(addr);
             let listener = Listener::new(listener, Port::Metrics);
-            let probes = probes::router(Arc::clone(&extras.has_quorum), handle.draining.clone());
-            let duties = extras.duties.scope(handle.stop.clone());
+            let probes = probes::router(Arc::clone(&options.has_quorum), handle.draining.clone());
+            let duties = options.duties.scope(handle.stop.clone());
             duties.always("histograms", &(), |()| fold_histograms());
             let routes = metrics_router()?.merge(probes);
             tasks.push(serve_http("metrics", listener, routes, handle.stop.clone()));
@@ -217,12 +229,11 @@ async fn listen_if(name: &str, addr: Option<SocketAddr>) -> Result<Option<(TcpLi
 fn serve_flight(
     listener: TcpListener,
     service: Arc<dyn Service>,
-    extras: &FrontendExtras,
+    options: &FrontendOptions,
     stop: CancellationToken,
 ) -> JoinHandle<()> {
     let incoming = Listener::new(listener, Port::Flight).incoming();
-    let flight =
-        FlightFrontend::over(service).sharing(extras.sessions.clone(), extras.jobs.clone(), extras.transaction_idle);
+    let flight = FlightFrontend::new(service, options.sessions.clone(), options.jobs.clone(), options.transaction_idle);
     let server = rpc::plain_server()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
@@ -232,7 +243,7 @@ fn serve_flight(
         .initial_stream_window_size(rpc::STREAM_WINDOW)
         .initial_connection_window_size(rpc::STREAM_WINDOW)
         .layer(MapResponseLayer::new(undecodable_as_invalid::<tonic::body::Body>))
-        .add_service(ProtectedFlight::new(flight.into_server(), extras.authenticator.clone()))
+        .add_service(ProtectedFlight::new(flight.into_server(), options.authenticator.clone()))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned());
     tokio::spawn(async move {
         if let Err(error) = server.await {

@@ -2,7 +2,7 @@
 //!
 //! The adapters in this folder hold no SQL logic of their own. Everything a client can ask for is one call of
 //! [`Service`], so tests and in-process users can do without a socket.
-use std::{any::Any, fmt};
+use std::fmt;
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
@@ -94,9 +94,6 @@ pub struct Readiness {
     /// What is missing, to read; empty when ready.
     pub reasons: Vec<String>,
 }
-
-/// How a reason in [`Readiness`] begins that concerns one dataset and not the node.
-pub const DATASET_REASON: &str = "dataset ";
 
 /// What becomes of sent rows whose table is not there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -211,7 +208,7 @@ impl Outcome {
 /// The front ends never drop the future of a call that has a [`Caller`]. If the caller has gone before the commit, the
 /// call ends without effect.
 // Not `async_trait`: under its bounds the compiler proves anew for each method that plans are `Send`, which takes seconds.
-pub trait Service: Any + Send + Sync {
+pub trait Service: Send + Sync {
     /// Plans or runs a statement. `Conflict` if its transaction is not open at this scheduler.
     fn execute<'a>(&'a self, request: Request<'a>, operation: Operation) -> BoxFuture<'a, Result<Outcome>>;
 

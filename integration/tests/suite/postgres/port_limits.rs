@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use ancho_integration::{run, turns, wait_until};
-use ancho_scheduler::{Scheduler, SchedulerOptions, node::StartOptions};
+use ancho_scheduler::{Scheduler, SchedulerOptions};
 use anyhow::{Context, Result};
 
 use super::raw::{Raw, bind, cancel, execute, message, parse, query, startup, sync, untyped};
@@ -66,10 +66,11 @@ async fn too_many_objects(client: &mut Raw) -> Result<()> {
 fn bad_input_ends_only_its_connection_and_each_limit_holds() {
     run(async {
         let _turn = turns::shared().await?;
-        let (dir, mut more) = (tempfile::tempdir()?, StartOptions::default());
-        more.postgres.address = Some(([127, 0, 0, 1], 0).into());
-        (more.postgres.max_connections, more.postgres.login_timeout) = (4, Duration::from_secs(2));
-        let scheduler = Scheduler::start_with(SchedulerOptions::new(dir.path()), more).await?;
+        let dir = tempfile::tempdir()?;
+        let mut options = SchedulerOptions::new(dir.path());
+        options.postgres.address = Some(([127, 0, 0, 1], 0).into());
+        (options.postgres.max_connections, options.postgres.login_timeout) = (4, Duration::from_secs(2));
+        let scheduler = Scheduler::start(options).await?;
         let port = scheduler.postgres_addr().context("no port")?.port();
         let (mut silent, mut client) = (Raw::open(port).await?, Raw::open(port).await?);
         let greeting = client.ask(&[startup("options\0-c application_name=a\\ b --timezone=Asia/Tokyo\0")]).await?;

@@ -12,7 +12,7 @@ use ancho_integration::{
     ports::free_port,
     run,
 };
-use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, authentication::AuthOptions, node::StartOptions};
+use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, authentication::AuthOptions};
 use anyhow::{Context, Result};
 use arrow_flight::sql::client::FlightSqlServiceClient;
 use futures::future::try_join_all;
@@ -32,12 +32,10 @@ struct Secured {
 }
 
 async fn start_schedulers(options: &[SchedulerOptions]) -> Result<Vec<SchedulerHandle>> {
-    let mut auth = AuthOptions::default();
-    auth.admin_password = Some(Secret::new(ADMIN_PASSWORD));
-    auth.login_failures = 2;
-    let mut more = StartOptions::default();
-    more.auth = Some(auth);
-    let schedulers = try_join_all(options.iter().map(|one| Scheduler::start_with(one.clone(), more.clone()))).await?;
+    let auth =
+        AuthOptions { admin_password: Some(Secret::new(ADMIN_PASSWORD)), login_failures: 2, ..AuthOptions::default() };
+    let start = |one: &SchedulerOptions| Scheduler::start(SchedulerOptions { auth: Some(auth.clone()), ..one.clone() });
+    let schedulers = try_join_all(options.iter().map(start)).await?;
     try_join_all(schedulers.iter().map(|scheduler| scheduler.node().wait_ready(Duration::from_secs(60)))).await?;
     Ok(schedulers)
 }

@@ -16,7 +16,7 @@ use std::{
 use ancho_core::{error::ErrorKind, identity::Secret, rpc};
 use ancho_executor::{Executor, ExecutorHandle, ExecutorOptions};
 use ancho_integration::{client::Client, ports::free_port, wait_until};
-use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, authentication::AuthOptions, node::StartOptions};
+use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, authentication::AuthOptions};
 use anyhow::{Context, Result, ensure};
 use arrow_flight::sql::client::FlightSqlServiceClient;
 use serde_json::Value;
@@ -40,22 +40,19 @@ impl Guarded {
         let dir = tempfile::tempdir()?;
         fs::create_dir(dir.path().join("files"))?;
         let internal = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()?));
-        let options = SchedulerOptions {
+        let mut options = SchedulerOptions {
             node_id: Some(1),
             internal,
             peers: [(1, format!("http://{internal}"))].into(),
             session_ttl: Duration::from_secs(30),
             local_files: vec![dir.path().join("files")],
+            auth: Some(AuthOptions { admin_password: Some(Secret::new(ADMIN_PASSWORD)), ..AuthOptions::default() }),
+            audit_log: Some(dir.path().join("audit.jsonl")),
+            restrict_local_files: true,
             ..SchedulerOptions::new(dir.path().join("files/scheduler"))
         };
-        let mut auth = AuthOptions::default();
-        auth.admin_password = Some(Secret::new(ADMIN_PASSWORD));
-        let mut more = StartOptions::default();
-        more.auth = Some(auth);
-        more.audit_log = Some(dir.path().join("audit.jsonl"));
-        more.restrict_local_files = true;
-        more.postgres.address = (port == Port::Postgres).then_some((Ipv4Addr::LOCALHOST, 0).into());
-        let scheduler = Scheduler::start_with(options, more).await?;
+        options.postgres.address = (port == Port::Postgres).then_some((Ipv4Addr::LOCALHOST, 0).into());
+        let scheduler = Scheduler::start(options).await?;
         scheduler.node().wait_ready(Duration::from_secs(60)).await?;
         let urls = vec![format!("http://{internal}")];
         let executor = Executor::start(ExecutorOptions::new(dir.path().join("files/executor"), urls)).await?;

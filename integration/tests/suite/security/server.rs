@@ -9,7 +9,7 @@ use std::{
 use ancho_core::identity::Secret;
 use ancho_executor::{Executor, ExecutorHandle, ExecutorOptions};
 use ancho_integration::{client::Client, ports::free_port};
-use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, authentication::AuthOptions, node::StartOptions};
+use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, authentication::AuthOptions};
 use anyhow::Result;
 use futures::future::try_join_all;
 use tempfile::TempDir;
@@ -52,10 +52,6 @@ impl Server {
         auth.login_failures = u16::MAX;
         let provider = Provider::new()?;
         auth.jwt = Some(provider.publish(&dir.path().join("jwks.json"))?);
-        let mut more = StartOptions::default();
-        more.auth = Some(auth);
-        more.postgres.address = Some((Ipv4Addr::LOCALHOST, 0).into());
-        more.audit_log = Some(dir.path().join("audit.log"));
 
         let mut addresses = BTreeMap::new();
         for id in 1..=schedulers {
@@ -64,14 +60,17 @@ impl Server {
         let peers: BTreeMap<u64, String> = addresses.iter().map(|(id, at)| (*id, format!("http://{at}"))).collect();
         let mut starting = Vec::new();
         for (id, internal) in addresses {
-            let options = SchedulerOptions {
+            let mut options = SchedulerOptions {
+                auth: Some(auth.clone()),
+                audit_log: Some(dir.path().join("audit.log")),
                 node_id: Some(id),
                 internal,
                 peers: peers.clone(),
                 local_files: vec![files.clone()],
                 ..SchedulerOptions::new(dir.path().join(format!("scheduler-{id}")))
             };
-            starting.push(Scheduler::start_with(options, more.clone()));
+            options.postgres.address = Some((Ipv4Addr::LOCALHOST, 0).into());
+            starting.push(Scheduler::start(options));
         }
         let schedulers = try_join_all(starting).await?;
         schedulers[0].node().wait_ready(LIMIT).await?;

@@ -77,14 +77,9 @@ pub struct FlightFrontend {
 }
 
 impl FlightFrontend {
-    pub(crate) fn over(service: Arc<dyn Service>) -> Self {
-        Self { service, shared: Arc::default() }
-    }
-
-    /// The same with sessions and jobs that other front ends share, and the idle timeout of transactions to report.
-    #[must_use]
-    pub fn sharing(self, sessions: Sessions, jobs: Jobs, transaction_idle: Duration) -> Self {
-        Self { shared: Arc::new(Shared { sessions, jobs, transaction_idle, ..Shared::default() }), ..self }
+    /// Over `service`, with the sessions and jobs that other front ends share, and the idle timeout of transactions to report.
+    pub(crate) fn new(service: Arc<dyn Service>, sessions: Sessions, jobs: Jobs, transaction_idle: Duration) -> Self {
+        Self { service, shared: Arc::new(Shared { sessions, jobs, transaction_idle, ..Shared::default() }) }
     }
 
     /// The service to mount on a gRPC server.

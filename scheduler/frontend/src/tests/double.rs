@@ -21,11 +21,13 @@ use datafusion::{
     physical_plan::stream::RecordBatchStreamAdapter,
     prelude::{SessionConfig, SessionContext},
 };
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future::BoxFuture, stream};
 
 use crate::{
-    CatalogListing, PreparedStatement, QueryStream, Readiness, StatementKind, TableInfo, TableType, caller::Caller,
-    request::RequestContext, sql_service,
+    CatalogListing, PreparedStatement, QueryStream, Readiness, StatementKind, TableInfo, TableType,
+    caller::Caller,
+    request::RequestContext,
+    service::{Operation, Outcome, Request, Service, partly_applied},
 };
 use std::sync::Mutex;
 
@@ -194,6 +196,54 @@ impl Double {
         Ok(counts.map(|c| c.values().iter().sum::<u64>() as i64).sum())
     }
 
+    async fn update_many(&self, sql: &str, parameters: &RecordBatch, caller: &Caller) -> Result<i64> {
+        let (rows, mut total) = (parameters.num_rows(), 0);
+        for row in 0..rows {
+            let changed = self.update(sql, Some(parameters.slice(row, 1)), &caller.with_part(row)).await;
+            total += changed.map_err(|error| if rows == 1 { error } else { partly_applied(error, row, rows) })?;
+        }
+        Ok(total)
+    }
+}
+
+fn unsupported<'a, T: 'a>(what: &'static str) -> BoxFuture<'a, Result<T>> {
+    Box::pin(async move { Err(Error::unsupported(format!("{what} are not offered here"))) })
+}
+
+impl Service for Double {
+    fn execute<'a>(&'a self, request: Request<'a>, operation: Operation) -> BoxFuture<'a, Result<Outcome>> {
+        let Request { context, transaction, sql, parameters } = request;
+        if transaction.is_some() {
+            return unsupported("transactions");
+        }
+        Box::pin(async move {
+            Ok(match (operation, parameters) {
+                (Operation::Prepare, row) => Outcome::Prepared(self.prepare(context, sql, row).await?),
+                (Operation::Split(_), _) | (Operation::QueryMany, Some(_)) => Outcome::Declined,
+                (Operation::Query | Operation::QueryMany, row) => {
+                    Outcome::Rows(self.query(context, sql, row.cloned()).await?)
+                }
+                (Operation::Update(caller), None) => Outcome::Changed(self.update(sql, None, &caller).await?),
+                (Operation::Update(caller), Some(rows)) => {
+                    Outcome::Changed(self.update_many(sql, rows, &caller).await?)
+                }
+                (Operation::Ingest(..), _) => return unsupported("bulk ingestions").await,
+            })
+        })
+    }
+
+    fn begin<'a>(&'a self, _: &'a RequestContext) -> BoxFuture<'a, Result<String>> {
+        unsupported("transactions")
+    }
+
+    fn commit<'a>(&'a self, _: &'a Caller, _: &'a str) -> BoxFuture<'a, Result<()>> {
+        unsupported("transactions")
+    }
+
+    fn roll_back<'a>(&'a self, _: &'a RequestContext, _: &'a str) -> BoxFuture<'a, Result<()>> {
+        unsupported("transactions")
+    }
+
     fn catalog(&self, request: &RequestContext) -> Result<CatalogListing> {
         self.calls.lock().unwrap().push(("catalog", request.clone()));
         let mut listing = CatalogListing { schemas: vec![("datafusion".into(), "empty".into())], tables: Vec::new() };
@@ -213,20 +263,22 @@ impl Double {
         Ok(listing)
     }
 
-    async fn action(&self, request: &RequestContext, name: &str, body: Bytes) -> Result<Bytes> {
+    fn action<'a>(&'a self, request: &'a RequestContext, name: &'a str, body: Bytes) -> BoxFuture<'a, Result<Bytes>> {
         self.calls.lock().unwrap().push(("action", request.clone()));
-        match name {
+        Box::pin(std::future::ready(match name {
             "ancho.apply" => Ok(format!("{{\"applied\":{}}}", body.len()).into()),
             "ancho.drain" | "ancho.rebalance" => Ok(format!("{{\"asked\":{}}}", String::from_utf8_lossy(&body)).into()),
             "ancho.cluster_status" => Ok(Bytes::from_static(b"{\"schedulers\":[]}")),
             _ => Err(Error::not_found(format!("action {name} does not exist"))),
-        }
+        }))
     }
 
     fn ready(&self) -> Readiness {
         let ready = self.ready.load(Ordering::SeqCst);
         Readiness { ready, reasons: if ready { Vec::new() } else { vec!["no leader".to_string()] } }
     }
-}
 
-sql_service!(Double: prepare, query, update, catalog, action, ready);
+    fn node_ready(&self) -> Readiness {
+        self.ready()
+    }
+}

@@ -15,8 +15,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tower::ServiceExt;
 
-use super::{Setup, double::Double};
-use crate::http::router;
+use super::{Setup, double::Double, router};
 
 async fn call(router: &Router, request: Request<Body>) -> (StatusCode, String, Vec<u8>) {
     let response = router.clone().oneshot(request).await.unwrap();

@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use super::double::Double;
+use super::router;
 use crate::{
     auth::{protect_http, rules::HTTP_ROUTES},
-    http::{QueryPeers, answer_peer, router, router_with},
+    http::{QueryPeers, answer_peer, router_over},
     jobs::Jobs,
     session::Sessions,
 };
@@ -64,8 +65,8 @@ async fn typed_json_keeps_names_and_digits() {
 #[tokio::test]
 async fn a_query_is_read_through_another_scheduler() {
     let (double, jobs) = (Arc::new(Double::new().await), Jobs::default());
-    let home = router_with(double.clone(), Sessions::default(), jobs.clone(), None);
-    let beside = |peer: Peer| router_with(double.clone(), Sessions::default(), Jobs::default(), Some(Arc::new(peer)));
+    let home = router_over(double.clone(), Sessions::default(), jobs.clone(), None);
+    let beside = |peer: Peer| router_over(double.clone(), Sessions::default(), Jobs::default(), Some(Arc::new(peer)));
     let (other, cut_off) = (beside(Peer(Some(jobs))), beside(Peer(None)));
 
     let (code, headers, submitted) = send(&home, "POST /v1/queries", "SELECT name FROM t ORDER BY id").await;

@@ -38,8 +38,8 @@ impl Setup {
     async fn over(double: Double) -> Self {
         let double = Arc::new(double);
         let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
-        let options = FrontendOptions { flight: any, http: Some(any), metrics: Some(any) };
-        let handle = Frontends::start(double.clone(), options).await.unwrap();
+        let options = FrontendOptions { http: Some(any), metrics: Some(any), ..FrontendOptions::new(any) };
+        let handle = Frontends::serve(double.clone(), options).await.unwrap();
         let client = client(handle.flight_addr).await;
         Self { double, handle, client }
     }
@@ -49,6 +49,10 @@ impl Setup {
         let info = self.client.execute(sql.to_string(), None).await?;
         rows(&mut self.client, info).await
     }
+}
+
+fn router(double: Arc<Double>) -> axum::Router {
+    crate::http::router_over(double, Default::default(), Default::default(), None)
 }
 
 async fn client(addr: SocketAddr) -> Client {

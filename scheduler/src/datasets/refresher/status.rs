@@ -11,7 +11,6 @@ use ancho_core::{
     source::remote::kafka::{self, position::TopicPosition},
     spec::{DatasetSpec, refresh::ReadyState},
 };
-use ancho_frontend::service::DATASET_REASON;
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use serde_json::{Value, json};
 
@@ -124,7 +123,7 @@ pub(crate) fn not_ready(state: &ClusterState) -> Vec<String> {
         if DatasetSpec::from_definition(dataset.definition)
             .is_ok_and(|spec| spec.since() > ClusterVersion::V1 && !spec.is_materialized_view())
         {
-            reasons.push(format!("{DATASET_REASON}{} {reason}", dataset.name));
+            reasons.push(format!("dataset {} {reason}", dataset.name));
         }
     }
     reasons
