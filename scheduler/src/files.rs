@@ -12,7 +12,7 @@ use ancho_connectors::file::{notes, with_file_names};
 use ancho_core::{
     error::{Error, Result},
     notice::Notices,
-    spec::source::{SourceSpec, data_format::Format, long_option_name},
+    source::{Format, SourceSpec, long_option_name},
 };
 use ancho_files::Columns;
 use ancho_planner::catalog::files::FileOpener;
@@ -93,8 +93,8 @@ impl FileOpener for CallOpener {
 fn source_of_call(call: &FileCall) -> Result<SourceSpec> {
     let mut options = call.options.clone();
     // An extension may say more than the function does: `.tsv` also gives the delimiter.
-    if Format::of_path(&call.location) != Some(call.format()) && options.iter().all(|(name, _)| name != FILE_FORMAT) {
-        let format = match call.format() {
+    if Format::of_path(&call.location) != Some(call.format) && options.iter().all(|(name, _)| name != FILE_FORMAT) {
+        let format = match call.format {
             Format::Parquet => "parquet",
             Format::Csv => "csv",
             Format::Jsonl => "jsonl",
@@ -103,8 +103,8 @@ fn source_of_call(call: &FileCall) -> Result<SourceSpec> {
         options.push((FILE_FORMAT.to_owned(), format.to_owned()));
     }
     let source = source(&call.location, options)?;
-    if source.read_options().is_none_or(|options| options.format() != call.format()) {
-        return Err(Error::invalid(format!("it reads {} only; remove the option format", call.format())));
+    if source.read_options().is_none_or(|options| options.format != call.format) {
+        return Err(Error::invalid(format!("it reads {} only; remove the option format", call.format)));
     }
     Ok(source)
 }
@@ -117,11 +117,10 @@ mod tests {
     fn the_function_decides_the_format() {
         let read = |location: &str, format: Option<&str>| {
             let options = format.map(|format| (FILE_FORMAT.to_owned(), format.to_owned())).into_iter().collect();
-            let call =
-                FileCall { function: "read_csv", format: Format::Csv.into(), location: location.to_owned(), options };
+            let call = FileCall { function: "read_csv", format: Format::Csv, location: location.to_owned(), options };
             source_of_call(&call).map(|source| source.read_options().unwrap())
         };
-        assert_eq!(read("/d/a.parquet", None).unwrap().format(), Format::Csv);
+        assert_eq!(read("/d/a.parquet", None).unwrap().format, Format::Csv);
         assert_eq!(read("/d/a.tsv", None).unwrap().csv.delimiter, Some(b'\t'));
         assert_eq!(read("/d/", Some("tsv")).unwrap().csv.delimiter, Some(b'\t'));
         assert!(read("/d/a.csv", Some("parquet")).unwrap_err().message.contains("reads CSV only"));

@@ -8,8 +8,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_core::machine::DefaultMemory;
-use ancho_core::spec::secret;
+use ancho_core::{machine::DefaultMemory, source::secret};
 use anyhow::{Context, bail, ensure};
 
 use super::{

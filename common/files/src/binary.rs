@@ -8,7 +8,7 @@ use ancho_core::{
     object_stores::SourceFile,
     parameters::TypeFlag,
     schema::with_small_lists,
-    source::data_format::Format,
+    source::Format,
     storable,
 };
 use arrow::{
@@ -267,7 +267,7 @@ pub(super) mod fixtures {
 
     /// These columns in these types, read two rows at a time. Each row is its values joined by `|`.
     pub async fn load(file: &SourceFile, format: Format, wanted: &[(usize, DataType)]) -> Result<Vec<String>> {
-        let options = Arc::new(ReadOptions::of(format));
+        let options = Arc::new(ReadOptions::new(format));
         let found = inspect(file, &options, &Inspect::default()).await?;
         let fields = wanted.iter().map(|(index, to)| Field::new(&found.columns[*index].name, to.clone(), true));
         let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));

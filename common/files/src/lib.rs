@@ -23,7 +23,7 @@ use std::sync::Arc;
 use ancho_core::{
     error::Result,
     object_stores::SourceFile,
-    source::{ReadOptions, data_format::Format},
+    source::{Format, ReadOptions},
 };
 use arrow::array::RecordBatch;
 use futures::stream::BoxStream;
@@ -44,7 +44,7 @@ pub use self::{
 
 /// The rows of a split, in the task's types. An error names the file, the column and the line or row.
 pub fn read(file: SourceFile, options: Arc<ReadOptions>, task: ReadTask) -> BoxStream<'static, Result<RecordBatch>> {
-    match options.format() {
+    match options.format {
         Format::Parquet => parquet::read(file, options, task),
         Format::Csv => csv::read(file, options, task),
         Format::Jsonl => jsonl::read(file, options, task),
@@ -53,7 +53,7 @@ pub fn read(file: SourceFile, options: Arc<ReadOptions>, task: ReadTask) -> BoxS
 }
 
 pub fn is_text(options: &ReadOptions) -> bool {
-    matches!(options.format(), Format::Csv | Format::Jsonl)
+    matches!(options.format, Format::Csv | Format::Jsonl)
 }
 
 pub fn lacks_header(options: &ReadOptions) -> bool {

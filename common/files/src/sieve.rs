@@ -5,7 +5,7 @@ use ancho_core::{
     convert::find_name,
     error::Result,
     object_stores::SourceFile,
-    source::{ReadOptions, data_format::Format},
+    source::{Format, ReadOptions},
 };
 use arrow::datatypes::{DataType, Field, FieldRef};
 
@@ -41,7 +41,7 @@ impl Sieve {
             _ => &[],
         };
         let by_position = lacks_header(options) && matches!(self.columns, Columns::Given { .. });
-        if options.format() != Format::Csv {
+        if options.format != Format::Csv {
             let names = fill_names(vec![String::new(); fields.len()]);
             let renamed = |field: &FieldRef| match fields.iter().position(|other| other.name() == field.name()) {
                 Some(at) if by_position => Arc::new(field.as_ref().clone().with_name(&names[at])),

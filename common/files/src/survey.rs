@@ -5,7 +5,7 @@ use ancho_core::{
     error::{Error, ErrorKind, Result, panic_text},
     object_stores::SourceFile,
     parameters::{CSV_HAS_HEADER, TypeFlag},
-    source::{ReadOptions, data_format::Format},
+    source::{Format, ReadOptions},
 };
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::runtime::SpawnedTask;
@@ -64,7 +64,7 @@ pub async fn survey(
     let options = Arc::new(origin.options.clone());
 
     let inferred = matches!(columns, Columns::Inferred { .. });
-    let must_share = inferred && options.format() == Format::Csv;
+    let must_share = inferred && options.format == Format::Csv;
     let (is_copy, known) = (columns.is_copy(), Arc::new(columns.known()));
     let mut merger = Merger::new(columns, lacks_header(&options));
     let mut listed = Vec::new();
@@ -181,7 +181,7 @@ fn inspect_all(
 async fn inspect(listed: Listed, options: Arc<ReadOptions>, known: Arc<Known>) -> Result<(Listed, Inspection)> {
     let (file, wanted) = (listed.file.clone(), listed.wanted.clone());
     let work = async move {
-        Ok::<_, Error>(match options.format() {
+        Ok::<_, Error>(match options.format {
             Format::Csv => {
                 let (inspection, notes) = crate::csv::inspect_with_notes(&file, &options, &wanted).await?;
                 (inspection, notes, Vec::new())

@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock, OnceLock};
 use ancho_core::{
     error::{Error, Result},
     object_stores::SourceFile,
-    source::{ReadOptions, data_format::Format},
+    source::{Format, ReadOptions},
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch, StructArray},

@@ -53,7 +53,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::{Remote, kind::RemoteKind},
+    source::remote::{Remote, RemoteKind},
 };
 use ancho_exec::plan::source_scan::{SourceReader, source_error};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
@@ -102,7 +102,7 @@ fn connector(remote: &Remote) -> Result<Connector> {
             }
         };
     }
-    match remote.kind() {
+    match remote.kind {
         #[cfg(feature = "postgres")]
         RemoteKind::Postgres => Ok(Connector {
             catalog: postgres::discovery::catalog,
@@ -200,7 +200,7 @@ pub fn catalog(remote: &Remote) -> Result<Arc<dyn discovery::SourceCatalog>> {
 /// # Errors
 /// `Unsupported` if this build lacks it; `Invalid` for a wrong parameter.
 pub fn decoder(remote: &Remote, columns: changes::Followed) -> Result<Box<dyn push::Decoder>> {
-    match (remote.kind(), columns) {
+    match (remote.kind, columns) {
         #[cfg(feature = "cdc")]
         (RemoteKind::Cdc, columns) => debezium::decoder(remote, columns),
         _ => Err(not_built(remote)),

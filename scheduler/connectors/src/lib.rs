@@ -7,7 +7,7 @@ pub mod filters;
 mod lifetime;
 pub mod remote;
 
-use ancho_core::spec::SourceSpec;
+use ancho_core::source::SourceSpec;
 use ancho_files::Columns;
 
 pub use self::connector::Connector;

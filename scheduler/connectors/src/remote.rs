@@ -76,7 +76,7 @@ impl RemoteTable {
 
 impl Source for RemoteTable {
     fn has_infinite_times(&self) -> bool {
-        has_native_types(&self.remote) || self.remote.kind() == ancho_core::source::remote::kind::RemoteKind::FlightSql
+        has_native_types(&self.remote) || self.remote.kind == ancho_core::source::remote::RemoteKind::FlightSql
     }
 
     fn aggregated(&self, aggregation: &Aggregation) -> Option<Arc<dyn TableProvider>> {

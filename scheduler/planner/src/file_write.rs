@@ -78,7 +78,7 @@ impl UserDefinedLogicalNodeCore for FileWriteNode {
     }
 
     fn fmt_for_explain(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "AnchoFileWrite: format={}", self.target.options.format())
+        write!(f, "AnchoFileWrite: format={}", self.target.options.format)
     }
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, mut inputs: Vec<LogicalPlan>) -> Result<Self> {

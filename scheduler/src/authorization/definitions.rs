@@ -7,7 +7,8 @@ use ancho_core::{
     identity::{ADMIN, Role},
     release::ClusterVersion,
     snapshot::{SnapshotLocation, address::Address},
-    spec::{ClusterSpec, settings::snapshot_location, source::Location},
+    source::Location,
+    spec::{ClusterSpec, settings::snapshot_location},
     table_options::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, cold::names_store},
 };
 use futures::FutureExt;

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_control::state::ClusterState;
 use ancho_core::{
     error::Result,
-    source::{Location, remote::mapping},
-    spec::{DatasetSpec, SourceSpec},
+    source::{Location, SourceSpec, remote::mapping},
+    spec::DatasetSpec,
     storable::INTERVAL,
     text_types::{MarkedType, TextType},
 };
@@ -73,7 +73,7 @@ pub(super) fn stored(spec: &DatasetSpec, source: &Schema) -> Result<SchemaRef> {
     if spec.is_topic() {
         return with_marks(&source, params);
     }
-    if !mapping::has_native_types(remote) && remote.kind() != ancho_core::source::remote::kind::RemoteKind::FlightSql {
+    if !mapping::has_native_types(remote) && remote.kind != ancho_core::source::remote::RemoteKind::FlightSql {
         return dataset_schema(&source, params);
     }
     let mut fields: Vec<FieldRef> = Vec::new();

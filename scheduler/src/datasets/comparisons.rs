@@ -10,9 +10,8 @@ use ancho_core::{
     source::{
         Location,
         remote::{
-            Remote,
+            Remote, RemoteKind,
             http::pagination,
-            kind::RemoteKind,
             mapping::{POSTGRES_SWITCHES, has_native_types, read_unsupported_as_text, wide_columns, widen},
         },
     },
@@ -44,9 +43,9 @@ pub(super) fn settle_mapping(state: &ClusterState, spec: &mut DatasetSpec) -> Op
     let selected = selection(spec);
     let Location::Remote(remote) = &mut spec.source.from else { return None };
     let was = state.table(&TableName::of_dataset(&spec.name)).and_then(|table| table.dataset.as_ref()?.spec().ok());
-    let former = was.as_ref().and_then(|was| was.source.remote()).filter(|former| former.kind() == remote.kind());
+    let former = was.as_ref().and_then(|was| was.source.remote()).filter(|former| former.kind == remote.kind);
     let mut unchanged = Vec::new();
-    if remote.kind() == RemoteKind::Postgres {
+    if remote.kind == RemoteKind::Postgres {
         for switch in POSTGRES_SWITCHES {
             let stored = former.map(|former| switch.get(former).unwrap_or(false));
             let wanted = switch.get(remote).or(stored).unwrap_or(is_current);
@@ -55,7 +54,7 @@ pub(super) fn settle_mapping(state: &ClusterState, spec: &mut DatasetSpec) -> Op
             unchanged.extend((is_on != wanted).then(|| format!("`{}` is not changed", switch.key)));
         }
     }
-    if remote.kind() == RemoteKind::Http && is_table && is_current {
+    if remote.kind == RemoteKind::Http && is_table && is_current {
         pagination::set_default(remote, was.as_ref().and_then(|was| was.source.remote_table()));
     }
     if let Some(former) = former.filter(|_| has_native_types(remote) && !spec.acceleration.recreate) {
@@ -110,8 +109,8 @@ async fn of_columns(spec: &DatasetSpec, stored: &SchemaRef) -> Result<Vec<String
     match spec.source.remote_table() {
         Some(_) if spec.is_topic() => {}
         Some(remote)
-            if remote.kind().is_database()
-                || (warns && !matches!(remote.kind(), RemoteKind::Localpod | RemoteKind::Cdc)) =>
+            if remote.kind.is_database()
+                || (warns && !matches!(remote.kind, RemoteKind::Localpod | RemoteKind::Cdc)) =>
         {
             let source = open(remote).await?;
             warnings = [of_comparisons(remote, source.differences(), stored), source.warnings()].concat();
@@ -152,7 +151,7 @@ fn of_comparisons(remote: &Remote, found: Vec<(String, Difference)>, stored: &Sc
         }
     }
     let warning = |(difference, columns): (Difference, Vec<String>)| {
-        let can_trim = difference == Difference::Padding && remote.kind() == RemoteKind::Postgres;
+        let can_trim = difference == Difference::Padding && remote.kind == RemoteKind::Postgres;
         let remedy = if can_trim { ", or set `pg_char_padding: trim`" } else { "" };
         let (columns, explanation) = (columns.join(", "), difference.explanation());
         format!("Ancho compares {columns} byte by byte, but {explanation}{remedy}")

@@ -9,7 +9,7 @@ use ancho_connectors::{
 use ancho_control::state::Table;
 use ancho_core::{
     error::{Error, Result},
-    source::remote::kind::RemoteKind,
+    source::remote::RemoteKind,
     spec::{DatasetSpec, LAST_MODIFIED},
     table_options::UnsupportedTypeAction,
 };
@@ -41,7 +41,7 @@ impl DatasetSources for Connectors {
             let cache = spec.refresh().caching.map(|policy| self.responses.of(table, policy));
             let opened = match spec.source.remote_table() {
                 // Without its health probe, which is for loads.
-                Some(from) if from.kind() == RemoteKind::Http => Api::of(from).map(|api| match cache {
+                Some(from) if from.kind == RemoteKind::Http => Api::of(from).map(|api| match cache {
                     Some(cache) => cache.api(api),
                     None => remote::provider(from, Arc::new(api)),
                 }),

@@ -1,6 +1,6 @@
 //! The state of a source at one moment, found without reading its data.
 use ancho_connectors::file::Listing;
-use ancho_core::{error::Result, source::remote::kind::RemoteKind, spec::DatasetSpec};
+use ancho_core::{error::Result, source::remote::RemoteKind, spec::DatasetSpec};
 use ancho_sources::table::{ScanRequest, SourceTableRef};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
@@ -20,7 +20,7 @@ impl Origin {
     pub(super) async fn of(engine: &StatementContext, spec: &DatasetSpec) -> Result<Self> {
         match spec.source.remote_table() {
             Some(_) if spec.is_query() => Ok(Self::Query),
-            Some(remote) => Ok(Self::Remote(remote.kind(), Box::pin(ancho_sources::open(remote)).await?)),
+            Some(remote) => Ok(Self::Remote(remote.kind, Box::pin(ancho_sources::open(remote)).await?)),
             None => {
                 let listing: Listing =
                     engine.attempts(|_, _| async move { Ok(Listing::of(&spec.source).await?) }).await?;

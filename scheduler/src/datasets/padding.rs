@@ -11,7 +11,7 @@ use ancho_core::{
     error::{Condition, Error},
     expressions::{compares, try_changed},
     ids::TableId,
-    source::remote::{Remote, kind::RemoteKind, postgres::trims_char},
+    source::remote::{Remote, RemoteKind, postgres::trims_char},
     tree::{PlanTree, Tree},
 };
 use ancho_planner::{attempt::Attempt, options::PlanOptions, refusal::PlanResult};
@@ -52,7 +52,7 @@ pub(crate) async fn ignored(
     let dataset = declared(table)?;
     let spec = dataset.spec()?;
     let remote =
-        spec.source.remote().filter(|from| from.kind() == RemoteKind::Postgres && trims_char(from) != Some(true));
+        spec.source.remote().filter(|from| from.kind == RemoteKind::Postgres && trims_char(from) != Some(true));
     let Some(remote) = remote else { return Ok(changes) };
     let key = (dataset.definition.clone(), table.id, table.schema.0.fields().len());
     let columns = match PADDED.get(&key) {

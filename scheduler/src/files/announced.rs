@@ -12,7 +12,7 @@ use std::{
 use ancho_core::{
     error::Result,
     object_stores::open_store,
-    spec::source::{Location, SourceSpec},
+    source::{Location, SourceSpec},
 };
 use datafusion::catalog::TableProvider;
 use futures::future::BoxFuture;

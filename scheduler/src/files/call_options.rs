@@ -1,7 +1,7 @@
 //! The options that only the `read_*` functions have: they say which columns a call returns.
 use ancho_core::{
     error::{Error, Result},
-    spec::source::{FileFormat, SourceSpec, data_format::Format},
+    source::{FileFormat, Format, SourceSpec},
     text_types::MarkedType,
 };
 use ancho_sql::ast::file_calls::{FileCall, TYPE_OF};
@@ -22,7 +22,7 @@ impl CallOptions {
         let (mut own, mut rest) = (Self::default(), call.clone());
         for (name, value) in std::mem::take(&mut rest.options) {
             match (name.as_str(), value.to_lowercase().parse::<bool>().ok()) {
-                ("all_varchar", _) if call.format() != Format::Csv => {
+                ("all_varchar", _) if call.format != Format::Csv => {
                     return Err(Error::invalid("all_varchar is an option of read_csv; remove it"));
                 }
                 ("all_varchar", Some(flag)) => own.all_varchar = flag,

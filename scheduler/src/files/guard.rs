@@ -10,7 +10,7 @@ use ancho_core::{
     error::{Error, Result},
     identity::Role,
     release::ClusterVersion,
-    spec::source::{Location, SourceSpec},
+    source::{Location, SourceSpec},
 };
 use ancho_files::Columns;
 use ancho_frontend::request::RequestContext;

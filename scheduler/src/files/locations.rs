@@ -14,7 +14,7 @@ use std::{
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    spec::source::Location,
+    source::Location,
 };
 
 /// Characters that make a path a pattern.

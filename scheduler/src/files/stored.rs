@@ -8,7 +8,7 @@ use std::{
 };
 
 use ancho_control::state::ClusterState;
-use ancho_core::spec::{settings::snapshot_location, source::Location};
+use ancho_core::{source::Location, spec::settings::snapshot_location};
 use uuid::Uuid;
 
 use super::locations::resolved;
@@ -47,7 +47,7 @@ impl StoredFiles {
             Location::File(path) => Some(Path::new(&path).join(STORE_ROOT)),
             _ => None,
         });
-        let secrets = std::env::var_os(ancho_core::spec::secret::DIRECTORY_VARIABLE).filter(|path| !path.is_empty());
+        let secrets = std::env::var_os(ancho_core::source::secret::DIRECTORY_VARIABLE).filter(|path| !path.is_empty());
         let known: BTreeSet<PathBuf> =
             stores.chain(private.iter().cloned()).chain(secrets.map(PathBuf::from)).collect();
         Self {

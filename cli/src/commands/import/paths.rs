@@ -5,10 +5,7 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
-use ancho_core::source::{
-    FileFormat, Location, SourceSpec,
-    data_format::{Format, is_geojson_name},
-};
+use ancho_core::source::{FileFormat, Format, Location, SourceSpec, is_geojson_name};
 use anyhow::{Context, bail, ensure};
 
 use super::{options::FileOptions, unpack};
@@ -132,7 +129,7 @@ mod tests {
             let paths = [dir.path().join(name)];
             fs::write(&paths[0], text).unwrap();
             let found = sources(&paths, &FileOptions::default()).unwrap();
-            assert_eq!(found.spec.read_options().unwrap().format(), format);
+            assert_eq!(found.spec.read_options().unwrap().format, format);
             assert_eq!(found.locations, [Location::File(paths[0].display().to_string())]);
         }
     }

@@ -5,7 +5,7 @@ use ancho_core::{
     calendar::precision::Precision,
     convert::find_name,
     error::{Error, ErrorKind, Result},
-    source::data_format::{Format, is_geojson_name},
+    source::{Format, is_geojson_name},
     spec::settings,
     sql_text::{Scanner, quoted_identifier, significant},
     text_types::{MarkedType, TextType},

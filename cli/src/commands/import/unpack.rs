@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_core::source::data_format::Format;
+use ancho_core::source::Format;
 use anyhow::{Context, bail, ensure};
 use glob::Pattern;
 use zip::ZipArchive;

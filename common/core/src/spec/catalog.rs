@@ -16,7 +16,7 @@ use crate::{
     runtime::error::{Error, Result},
     table::{
         fields::{Fields, KeyPath, Problems, scalar, string_map},
-        source::{Location, remote::kind::RemoteKind},
+        source::{Location, remote::RemoteKind},
     },
 };
 

@@ -19,7 +19,7 @@ use crate::{
     runtime::{error::Error, release::ClusterVersion},
     table::{
         fields::{Fields, KeyPath, Problems, scalar},
-        source::{SourceSpec, remote::kind::RemoteKind},
+        source::{SourceSpec, remote::RemoteKind},
         table_options::{
             INDEXES, SNAPSHOTS_LOCATION, STREAMING_COMPACTION, TIME_COLUMN, check_param,
             snapshots::{CREATION, TRIGGER},

@@ -78,10 +78,7 @@ pub use self::{
     runtime::environment_notices,
     writes::Writes,
 };
-pub use crate::table::{
-    fields::SpecError,
-    source::{self, CsvOptions, FileFormat, Location, S3Options, Secret, SourceSpec, secret},
-};
+pub use crate::table::fields::SpecError;
 use crate::{
     store::snapshot::SnapshotLocation,
     table::fields::{Fields, KeyPath, Problems},

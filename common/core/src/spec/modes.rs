@@ -1,7 +1,7 @@
 //! Refresh modes, and which of them each source supports.
 use crate::table::{
     fields::{Fields, Problems, alternatives},
-    source::remote::kind::RemoteKind,
+    source::remote::RemoteKind,
 };
 
 /// The refresh mode of datasets whose rows are replaced by each refresh.

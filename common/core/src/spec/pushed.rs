@@ -2,14 +2,14 @@
 use super::{dataset::DatasetSpec, settings::IN_MEMORY};
 use crate::table::{
     fields::{KeyPath, Problems},
-    source::remote::{kind::RemoteKind, mapping},
+    source::remote::{RemoteKind, mapping},
 };
 
 impl DatasetSpec {
     /// Whether a client sends its changes.
     #[must_use]
     pub fn is_pushed(&self) -> bool {
-        self.source.remote().is_some_and(|remote| remote.kind() == RemoteKind::Cdc)
+        self.source.remote().is_some_and(|remote| remote.kind == RemoteKind::Cdc)
     }
 
     pub(super) fn check_pushed(&self, path: &KeyPath, problems: &mut Problems) {

@@ -17,7 +17,7 @@ use crate::{
     },
     table::{
         fields::{Fields, KeyPath, Problems},
-        source::{Location, remote::kind::RemoteKind},
+        source::{Location, remote::RemoteKind},
     },
     values::limits::too_large,
 };
@@ -93,7 +93,7 @@ impl DatasetSpec {
     /// Whether its source is a query of this cluster.
     #[must_use]
     pub fn is_query(&self) -> bool {
-        self.source.remote().is_some_and(|remote| remote.kind() == RemoteKind::Localpod)
+        self.source.remote().is_some_and(|remote| remote.kind == RemoteKind::Localpod)
     }
 
     #[must_use]

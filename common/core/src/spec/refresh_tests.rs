@@ -6,7 +6,7 @@ use arrow::datatypes::{DataType, Field, Schema};
 use super::*;
 use crate::{
     runtime::release::ClusterVersion,
-    table::source::{Format, remote::RemoteKind},
+    table::source::{Format, SourceSpec, remote::RemoteKind},
 };
 
 const FILE: &str = "file:///d/t.parquet";
@@ -170,18 +170,6 @@ fn an_incomplete_retention_policy_is_reported_and_not_checked() {
         assert!(warnings.contains(&format!("[retention] dataset t is not checked without {missing}")), "{warnings}");
         assert_eq!((spec.refresh().retention_interval, spec.acceleration.retention), (None, None));
     }
-}
-
-#[test]
-fn a_new_kind_of_source_is_declared_stored_and_gated() {
-    let (spec, _) = read(&yaml("added:orders", "", ""));
-    let stored: DatasetSpec = serde_json::from_str(&serde_json::to_string(&spec).unwrap()).unwrap();
-    let remote = stored.source.remote().unwrap();
-    assert_eq!((remote.kind(), remote.target()), (crate::table::source::remote::kind::RemoteKind::Added, "orders"));
-    assert_eq!((stored.since(), stored.source.since()), (ClusterVersion(99), ClusterVersion(99)));
-    assert!(refusal(&yaml("added:orders", "", "refresh_mode: caching")).contains("does not support `caching`"));
-    // What released programs see.
-    assert_eq!((remote.kind, RemoteKind::of(&remote.from)), (RemoteKind::Http, None));
 }
 
 #[test]

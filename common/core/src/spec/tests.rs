@@ -1,5 +1,6 @@
 //! What a spec may say, and how each mistake is reported.
 use super::*;
+use crate::table::source::{FileFormat, Location, SourceSpec};
 
 const SAMPLE: &str = include_str!("../../../../deploy/examples/cluster.yaml");
 

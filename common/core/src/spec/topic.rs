@@ -3,9 +3,7 @@ use super::{dataset::DatasetSpec, settings::keeps_repeats, stored};
 use crate::table::{
     fields::{KeyPath, Problems},
     source::remote::{
-        kafka,
-        kind::RemoteKind,
-        mapping,
+        RemoteKind, kafka, mapping,
         messages::{ON_BAD_MESSAGE, OnBad},
     },
 };
@@ -14,7 +12,7 @@ impl DatasetSpec {
     /// Whether its source is a Kafka topic of plain messages.
     #[must_use]
     pub fn is_topic(&self) -> bool {
-        self.source.remote().is_some_and(|remote| remote.kind() == RemoteKind::Kafka)
+        self.source.remote().is_some_and(|remote| remote.kind == RemoteKind::Kafka)
     }
 
     /// Whether it reads such a topic continuously, instead of on a schedule or not at all.

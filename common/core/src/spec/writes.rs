@@ -9,7 +9,7 @@ use super::{
 };
 use crate::table::{
     fields::{Fields, KeyPath, Problems},
-    source::remote::kind::RemoteKind,
+    source::remote::RemoteKind,
     table_options::durability::{self, DURABILITY, Durability},
 };
 

@@ -4,4 +4,5 @@ pub(crate) mod fields;
 pub mod lookup;
 pub mod partition;
 pub mod source;
+mod stored;
 pub mod table_options;

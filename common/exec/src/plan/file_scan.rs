@@ -118,7 +118,7 @@ impl SplitScan for FileSplits {
         let mut paths: Vec<&str> = self.files().map(|file| file.file.path.as_str()).collect();
         paths.dedup();
         let name = ancho_core::redact::urls_in(self.subject());
-        write!(f, "source={name}, format={}, files={}, ", self.work.origin.options.format(), paths.len())?;
+        write!(f, "source={name}, format={}, files={}, ", self.work.origin.options.format, paths.len())?;
         write!(f, "splits={}, projection=[{columns}]", self.splits())
     }
 

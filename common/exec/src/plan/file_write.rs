@@ -136,7 +136,7 @@ async fn write_stream(target: Arc<FileTarget>, mut rows: SendableRecordBatchStre
 
 impl DisplayAs for FileWriteExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "FileWriteExec: format={}", self.target.options.format())
+        write!(f, "FileWriteExec: format={}", self.target.options.format)
     }
 }
 

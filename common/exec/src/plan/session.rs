@@ -12,7 +12,7 @@ use ancho_core::{
     error::{Error, Result},
     object_stores::ObjectStores,
     release::Release,
-    spec::source::S3Options,
+    source::S3Options,
 };
 use ancho_semantics::functions::configure;
 use datafusion::{

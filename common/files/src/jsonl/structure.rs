@@ -5,8 +5,7 @@ use ancho_core::{
     error::{Error, Result},
     parameters::CSV_HAS_HEADER,
     source::{
-        ReadOptions,
-        data_format::is_geojson_name,
+        ReadOptions, is_geojson_name,
         json_path::{JsonPath, Step},
     },
 };

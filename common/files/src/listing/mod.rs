@@ -12,7 +12,7 @@ use std::collections::HashSet;
 use ancho_core::{
     error::{Error, Result, StoreResponse, store_kind},
     parameters::FILE_EXTENSION,
-    source::{Location, ReadOptions, data_format::Format},
+    source::{Format, Location, ReadOptions},
 };
 use futures::{TryStreamExt, future::try_join_all};
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
@@ -128,7 +128,7 @@ impl Listing<'_> {
         // To read them or to skip them would both be a guess.
         let plain = any_has_extension(&direct);
         let doubtful =
-            |c: &&Candidate| !c.is_packed(self.options.format()) && (c.evidence == Evidence::Extension || !plain);
+            |c: &&Candidate| !c.is_packed(self.options.format) && (c.evidence == Evidence::Extension || !plain);
         if let Some(nested) = nested.iter().find(doubtful) {
             return Err(Error::invalid(format!(
                 "{from} holds files in subdirectories, such as /{}; write `{from}**` to read those as well, or \
@@ -149,7 +149,7 @@ impl Listing<'_> {
 
     async fn refuse_table_formats(&self, root: &str, direct: &[Candidate], nested: &[Candidate]) -> Result<()> {
         let files: Vec<&str> = direct.iter().chain(nested).map(|c| c.file.location.as_ref()).collect();
-        if self.options.format() != Format::Parquet || files.is_empty() {
+        if self.options.format != Format::Parquet || files.is_empty() {
             return Ok(());
         }
         table_formats::refuse(self.store, self.from, root, &files).await
@@ -181,7 +181,7 @@ impl Listing<'_> {
 
     /// A `stray` file has no extension although others have. It is skipped if it is plainly of another kind.
     async fn is_read(&self, candidate: &Candidate, stray: bool) -> Result<bool> {
-        let (file, format) = (&candidate.file, self.options.format());
+        let (file, format) = (&candidate.file, self.options.format);
         let magic: Option<&[u8]> = match format {
             Format::Parquet => Some(b"PAR1"),
             Format::Vortex => Some(b"VTXF"),

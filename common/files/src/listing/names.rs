@@ -1,5 +1,5 @@
 //! Which of the files in a directory hold rows, judged by their names.
-use ancho_core::source::{ReadOptions, data_format::Format};
+use ancho_core::source::{Format, ReadOptions};
 use object_store::ObjectMeta;
 
 /// Compressions that the text readers undo.
@@ -37,7 +37,7 @@ pub(super) fn is_hidden(name: &str) -> bool {
 
 /// The extensions of a format, the usual one first.
 pub(crate) fn extensions(options: &ReadOptions) -> &'static [&'static str] {
-    match options.format() {
+    match options.format {
         Format::Parquet => &["parquet", "parq", "pq"],
         Format::Csv if options.csv.delimiter == Some(b'\t') => &["tsv", "tab", "csv"],
         Format::Csv => &["csv"],
@@ -119,7 +119,7 @@ pub(super) fn candidates(files: Vec<ObjectMeta>, options: &ReadOptions, spelled:
             (Some(wanted), _) => (name.ends_with(wanted.as_str()) || full.to_lowercase().ends_with(wanted.as_str()))
                 .then_some(Evidence::Extension)?,
             (None, Some((_, own))) if spelled == Some(own) || extensions(options).contains(&own) => Evidence::Extension,
-            (None, Some((stem, own))) if options.format() == Format::Csv && !COMPANIONS.contains(&stem) => {
+            (None, Some((stem, own))) if options.format == Format::Csv && !COMPANIONS.contains(&stem) => {
                 Evidence::Delimited(DELIMITED.iter().position(|known| *known == own)?)
             }
             (None, None) if file.size > 0 && !is_hidden(&name) && !COMPANIONS.contains(&name.as_str()) => {

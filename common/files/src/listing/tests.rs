@@ -30,7 +30,7 @@ async fn listed(from: &str) -> Result<Vec<String>> {
         store.put(&Path::parse(file).unwrap(), PutPayload::from_static(b"x")).await.unwrap();
     }
     let from = Location::parse(&format!("s3://lake/{from}")).unwrap();
-    let files = list(&store, &from, &ReadOptions::of(Format::Parquet)).await?;
+    let files = list(&store, &from, &ReadOptions::new(Format::Parquet)).await?;
     Ok(files.into_iter().map(|f| f.location.to_string()).collect())
 }
 
@@ -140,12 +140,12 @@ async fn text_files_are_read_skipped_or_refused() {
         ("a[1]/x.csv", "a[1]/", Ok("a[1]/x.csv")),
         ("München/r=a%2Fb/x.csv", "München/r=a%2Fb/*.csv", Ok("München/r=a%2Fb/x.csv")),
     ] {
-        check(&ReadOptions::of(Format::Csv), files, from, expected).await;
+        check(&ReadOptions::new(Format::Csv), files, from, expected).await;
     }
-    let mut options = ReadOptions::of(Format::Csv);
+    let mut options = ReadOptions::new(Format::Csv);
     options.extension = Some(".log".into());
     check(&options, "a/x.LOG a/y.log.gz a/z.csv a/0", "a/", Ok("a/x.LOG a/y.log.gz")).await;
-    let options = ReadOptions::of(Format::Jsonl);
+    let options = ReadOptions::new(Format::Jsonl);
     check(&options, "a/x.json a/y.ndjson.gz a/z.csv", "a/", Ok("a/x.json a/y.ndjson.gz")).await;
 }
 
@@ -170,6 +170,6 @@ async fn parquet_files_are_read_skipped_or_refused() {
         ("t/x.parquet t/metadata/notes.json", "t/", Ok("t/x.parquet")),
         ("t/x.parquet t/.hoodie/hoodie.properties", "t/", Err("a Hudi table")),
     ] {
-        check(&ReadOptions::of(Format::Parquet), files, from, expected).await;
+        check(&ReadOptions::new(Format::Parquet), files, from, expected).await;
     }
 }

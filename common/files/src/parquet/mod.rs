@@ -16,7 +16,7 @@ use std::sync::Arc;
 use ancho_core::{
     error::{ErrorKind, Result},
     object_stores::SourceFile,
-    source::{ReadOptions, data_format::Format},
+    source::{Format, ReadOptions},
     text_types::TextType,
 };
 use arrow::{

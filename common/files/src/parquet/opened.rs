@@ -1,5 +1,5 @@
 //! A Parquet file for callers that choose columns and row groups themselves, as table formats do.
-use ancho_core::{error::Result, object_stores::SourceFile, source::data_format::Format};
+use ancho_core::{error::Result, object_stores::SourceFile, source::Format};
 use arrow::{array::RecordBatch, datatypes::Field};
 use futures::{TryStreamExt, stream, stream::BoxStream};
 use parquet::file::statistics::Statistics;

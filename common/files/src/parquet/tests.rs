@@ -4,7 +4,7 @@ use std::sync::Arc;
 use ancho_core::{
     error::ErrorKind,
     object_stores::SourceFile,
-    source::{ReadOptions, data_format::Format},
+    source::{Format, ReadOptions},
 };
 use arrow::{
     array::{ArrayRef, Date32Array, Int64Array, RecordBatch, StringArray},
@@ -90,7 +90,7 @@ fn with_row_groups(mut bytes: Vec<u8>, change: impl Fn(RowGroupMetaData) -> RowG
 
 async fn types(file: &SourceFile) -> Vec<DataType> {
     let wanted = Inspect { types: true, ..Inspect::default() };
-    let found = inspect(file, &ReadOptions::of(Format::Parquet), &wanted).await.unwrap();
+    let found = inspect(file, &ReadOptions::new(Format::Parquet), &wanted).await.unwrap();
     let types = found.columns.into_iter().map(|column| match column.values {
         Values::Typed { data_type, .. } => data_type,
         Values::Text(_) | Values::Nested { .. } => panic!("Parquet has types"),
@@ -262,7 +262,7 @@ async fn only_statistics_rule_out_infinite_dates() {
         let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), Some(properties)).unwrap();
         writer.write(&rows).unwrap();
         let written = file(writer.into_inner().unwrap()).await;
-        let found = inspect(&written, &ReadOptions::of(Format::Parquet), &Inspect::default()).await.unwrap();
+        let found = inspect(&written, &ReadOptions::new(Format::Parquet), &Inspect::default()).await.unwrap();
         assert_eq!(found.layout, layout, "{day:?}");
     }
 }

@@ -4,7 +4,7 @@ use std::{mem, sync::Arc};
 use ancho_core::{
     error::{Error, Result},
     export::{escape_formula_names, escape_formulas, with_distinct_names},
-    source::{ReadOptions, data_format::Format},
+    source::{Format, ReadOptions},
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use bytes::Bytes;
@@ -62,13 +62,13 @@ impl Encoding {
         options: &ReadOptions,
         Style { escapes_formulas, framing }: Style,
     ) -> Result<Self> {
-        let schema = match options.format() {
+        let schema = match options.format {
             Format::Csv if escapes_formulas => escape_formula_names(&schema),
             Format::Csv => schema,
             _ => with_distinct_names(&schema),
         };
         let mut out = Vec::new();
-        let encoder = match options.format() {
+        let encoder = match options.format {
             Format::Parquet => {
                 let level = ZstdLevel::try_new(3).map_err(|e| Error::internal(e.to_string()))?;
                 let properties = WriterProperties::builder().set_compression(Compression::ZSTD(level)).build();

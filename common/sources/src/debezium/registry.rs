@@ -26,7 +26,7 @@ pub(super) struct Registry {
 impl Registry {
     pub(super) fn of(remote: &Remote) -> Result<Self> {
         let api = schema_registry::api(remote)?.as_ref().map(Api::of).transpose()?;
-        Ok(Self { api, url_key: schema_registry::key(remote.kind(), "url"), schemas: Mutex::default() })
+        Ok(Self { api, url_key: schema_registry::key(remote.kind, "url"), schemas: Mutex::default() })
     }
 
     /// Rewrites a framed key or value as JSON with a Connect schema. JSON stays as it is.

@@ -55,7 +55,7 @@ impl Formats {
             format: options.format,
             given: given.map(Arc::new),
             registry: Registry::of(remote)?,
-            url_key: schema_registry::key(remote.kind(), "url"),
+            url_key: schema_registry::key(remote.kind, "url"),
             topic: remote.target().to_owned(),
             columns: Fields::empty(),
         })

@@ -21,7 +21,15 @@ const FORMATS: &[(&str, &[&str])] = &[
         ],
     ),
     ("error_kinds", &["common/core/src/runtime/error.rs"]),
-    ("dataset", &["common/core/src/spec", "common/core/src/table/source", "common/core/src/values/convert"]),
+    (
+        "dataset",
+        &[
+            "common/core/src/spec",
+            "common/core/src/table/source",
+            "common/core/src/table/stored/remote.rs",
+            "common/core/src/values/convert",
+        ],
+    ),
     ("raft", &["scheduler/control/src/raft"]),
     ("object_store", &["common/core/src/store/snapshot", "scheduler/src/snapshot", "scheduler/control/src/archive"]),
     (

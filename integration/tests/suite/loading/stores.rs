@@ -4,7 +4,7 @@ use std::{fs, time::Duration};
 use ancho_core::{
     error::ErrorKind,
     object_stores::{NewFile, SourceFile, open_store},
-    spec::{Secret, SourceSpec},
+    source::{Secret, SourceSpec},
 };
 use ancho_integration::{
     cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},

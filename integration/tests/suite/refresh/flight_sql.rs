@@ -1,10 +1,7 @@
 //! Datasets of another cluster, through Flight SQL.
 use std::time::Duration;
 
-use ancho_core::{
-    release::ClusterVersion,
-    spec::{ClusterSpec, SourceSpec},
-};
+use ancho_core::{release::ClusterVersion, source::SourceSpec, spec::ClusterSpec};
 use ancho_integration::{
     Client, client::sorted_rows, cluster::in_process::ClusterBuilder, run, turns, wait::wait_until,
 };

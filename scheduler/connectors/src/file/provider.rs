@@ -8,7 +8,7 @@ use ancho_core::{
     convert::{self, TextRules},
     error::Result,
     object_stores::SourceFile,
-    source::{Location, data_format::Format},
+    source::{Format, Location},
 };
 use ancho_exec::plan::{
     file_scan::FileScanExec,
@@ -156,7 +156,7 @@ fn constant(file: &ScanFile, column: usize) -> Option<&str> {
 impl Source for FileTable {
     fn has_infinite_times(&self) -> bool {
         // Only Parquet's statistics can rule them out.
-        self.origin.options.format() != Format::Parquet
+        self.origin.options.format != Format::Parquet
             || self.files.iter().any(|file| file.layout == ancho_files::parquet::INFINITE_TIMES)
     }
 }
@@ -193,7 +193,7 @@ impl TableProvider for FileTable {
                 }
             }
         }
-        if origin.options.format() == Format::Parquet && !filters.is_empty() {
+        if origin.options.format == Format::Parquet && !filters.is_empty() {
             let mut predicates = Vec::with_capacity(self.mappings.len());
             for mapping in &self.mappings {
                 predicates.push(self.predicate(session, filters, |index| mapping[index].is_some()));

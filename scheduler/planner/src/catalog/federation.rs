@@ -9,7 +9,7 @@ use ancho_core::{
     alter::visible,
     error::{Error, Refinement, Result},
     ids::TableId,
-    source::remote::kind::RemoteKind,
+    source::remote::RemoteKind,
     spec::{DatasetSpec, refresh::ReadyState},
     tree::Tree,
 };
@@ -87,10 +87,7 @@ impl Policy {
         let options = spec.refresh();
         // Neither a place of snapshots nor a topic can be queried.
         let is_queryable = !table.is_published_elsewhere()
-            && spec
-                .source
-                .remote()
-                .is_none_or(|remote| !matches!(remote.kind(), RemoteKind::Debezium | RemoteKind::Cdc));
+            && spec.source.remote().is_none_or(|remote| !matches!(remote.kind, RemoteKind::Debezium | RemoteKind::Cdc));
         Some(Self {
             stores_rows: options.stores_rows(),
             is_ready_before_load: is_queryable && options.ready_state != ReadyState::OnLoad,

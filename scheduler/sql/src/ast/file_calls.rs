@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ops::ControlFlow};
 use ancho_core::{
     dialect::folded,
     error::{Error, Result},
-    spec::source::{SourceSpec, data_format::Format, long_option_name},
+    source::{Format, SourceSpec, long_option_name},
     walk::Walk,
 };
 use datafusion::logical_expr::sqlparser::ast::{
@@ -36,21 +36,12 @@ pub const TYPE_OF: &str = "types.";
 pub struct FileCall {
     /// The function's name.
     pub function: &'static str,
-    /// The format that it reads. It is `Parquet` for one that the enum lacks.
-    pub format: ancho_core::source::Format,
+    /// The format that it reads.
+    pub format: Format,
     /// The first argument.
     pub location: String,
     /// The other arguments, by their long names.
     pub options: Vec<(String, String)>,
-}
-
-impl FileCall {
-    /// The format that it reads. Use it instead of the field, which cannot hold every format.
-    #[must_use]
-    pub fn format(&self) -> Format {
-        let listed = FUNCTIONS.into_iter().find(|(function, _)| *function == self.function);
-        listed.map_or_else(|| self.format.into(), |(_, format)| format)
-    }
 }
 
 /// The function without arguments that replaces a call. Each call needs its own, since DataFusion compares scans by name.
@@ -159,7 +150,7 @@ fn call(function: &'static str, format: Format, arguments: &[FunctionArg]) -> Re
         }
         options.extend(more);
     }
-    Ok(FileCall { function, format: format.into(), location, options })
+    Ok(FileCall { function, format, location, options })
 }
 
 /// An argument as options with single values. The error says what the value must be.

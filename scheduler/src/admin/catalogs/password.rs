@@ -7,7 +7,7 @@ use std::{
 
 use ancho_core::{
     error::{Error, Result},
-    spec::secret::{DIRECTORY_VARIABLE, SHARED_VARIABLE},
+    source::secret::{DIRECTORY_VARIABLE, SHARED_VARIABLE},
 };
 use sha2::{Digest, Sha256};
 use tempfile::NamedTempFile;

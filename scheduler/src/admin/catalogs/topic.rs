@@ -10,8 +10,8 @@ use ancho_core::{
     convert::type_name,
     error::{Error, Result},
     release::ClusterVersion,
-    source::{Location, remote::kafka::PAUSED},
-    spec::{DatasetSpec, Document, Secret},
+    source::{Location, Secret, remote::kafka::PAUSED},
+    spec::{DatasetSpec, Document},
     text_types::TextType,
 };
 use ancho_frontend::caller::Caller;

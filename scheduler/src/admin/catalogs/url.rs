@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use ancho_core::{
     error::{Error, Result},
-    spec::Secret,
+    source::Secret,
 };
 
 pub(super) struct DatabaseUrl<'a> {

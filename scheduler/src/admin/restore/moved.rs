@@ -5,7 +5,7 @@ use ancho_control::state::{Catalog, ClusterState, Relocation, RestoreReport};
 use ancho_core::{
     error::{Error, Result},
     snapshot::{SnapshotLocation, address::Address},
-    spec::source::Location,
+    source::Location,
 };
 
 use super::{STATE_FOLDER, Wanted, reloads};

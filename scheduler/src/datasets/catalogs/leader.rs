@@ -97,7 +97,7 @@ impl Keeper {
     }
 
     async fn run(mut self) {
-        let is_database = |template: DatasetSpec| template.source.remote().is_some_and(|it| it.kind().is_database());
+        let is_database = |template: DatasetSpec| template.source.remote().is_some_and(|it| it.kind.is_database());
         let interval = if self.spec.template().is_ok_and(is_database) { DATABASE_INTERVAL } else { LAKE_INTERVAL };
         let (mut wakeups, mut next_listing) = (Wakeups::new(self.engine.node().watch(), GAP), Instant::now());
         loop {

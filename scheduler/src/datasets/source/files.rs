@@ -6,7 +6,8 @@ use ancho_control::state::Table;
 use ancho_core::{
     error::{ErrorKind, Result},
     release::ClusterVersion,
-    spec::{DatasetSpec, SourceSpec},
+    source::SourceSpec,
+    spec::DatasetSpec,
     table_options::UnsupportedTypeAction,
 };
 use ancho_exec::plan::file_scan::FileScanExec;
@@ -67,7 +68,7 @@ fn reads_alike(a: &SourceSpec, b: &SourceSpec) -> bool {
     let relevant = |source: &SourceSpec| {
         let mut options = source.read_options()?;
         options.csv.delimiter = options.csv.delimiter.or(Some(b','));
-        Some((options.format(), options.encoding, options.csv, options.text, options.column_types))
+        Some((options.format, options.encoding, options.csv, options.text, options.column_types))
     };
     relevant(a) == relevant(b)
 }

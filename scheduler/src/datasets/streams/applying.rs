@@ -6,7 +6,7 @@ use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::{
         Location,
-        remote::{kind::RemoteKind, mapping},
+        remote::{RemoteKind, mapping},
     },
     spec::{DatasetSpec, Writes, refresh::ReadyState},
 };
@@ -71,7 +71,7 @@ fn only_admits_more(mut former: DatasetSpec, spec: &DatasetSpec) -> bool {
     let (Location::Remote(was), Some(now)) = (&mut former.source.from, spec.source.remote()) else { return false };
     let Some(action) = now.params.get(mapping::VALUE_ACTION).filter(|_| mapping::sets_null(now)) else { return false };
     was.params.insert(mapping::VALUE_ACTION.to_owned(), action.clone());
-    now.kind() == RemoteKind::Debezium && former.loads_alike(spec)
+    now.kind == RemoteKind::Debezium && former.loads_alike(spec)
 }
 
 async fn create(engine: &StatementContext, spec: &DatasetSpec, refresh: bool) -> Result<Value> {

@@ -30,7 +30,7 @@ fn servers(datasets: &[DatasetSpec], catalogs: &[CatalogSpec]) -> Vec<Remote> {
     let streamed = datasets.iter().chain(&templates).filter(|spec| spec.is_streamed());
     let mut servers: Vec<Remote> = Vec::new();
     for remote in streamed.filter_map(|spec| spec.source.remote()) {
-        if !servers.iter().any(|known| known.kind() == remote.kind() && known.params == remote.params) {
+        if !servers.iter().any(|known| known.kind == remote.kind && known.params == remote.params) {
             servers.push(remote.clone());
         }
     }

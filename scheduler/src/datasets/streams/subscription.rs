@@ -12,7 +12,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     release::ClusterVersion,
-    source::remote::{Remote, kind::RemoteKind, postgres::wants_event_triggers},
+    source::remote::{Remote, RemoteKind, postgres::wants_event_triggers},
     spec::{CatalogSpec, DatasetSpec, acceleration::DISABLED_MODE},
 };
 use ancho_sources::changes::ChangeSource;
@@ -127,7 +127,7 @@ pub(crate) fn triggers_notice(
     catalogs: &[CatalogSpec],
 ) -> Option<String> {
     let wants_triggers = |spec: &DatasetSpec| {
-        let remote = spec.source.remote().filter(|remote| spec.is_streamed() && remote.kind() == RemoteKind::Postgres);
+        let remote = spec.source.remote().filter(|remote| spec.is_streamed() && remote.kind == RemoteKind::Postgres);
         remote.filter(|remote| !remote.params.contains_key("pg_publication")).map(wants_event_triggers)
     };
     let datasets = datasets.iter().filter(|spec| state.table(&TableName::of_dataset(&spec.name)).is_none());

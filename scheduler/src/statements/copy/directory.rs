@@ -5,7 +5,7 @@ use ancho_core::{
     compute::network,
     error::{Error, Result},
     object_stores::{NewFile, open_store, store_error},
-    spec::source::{Location, ReadOptions, SourceSpec},
+    source::{Location, ReadOptions, SourceSpec},
 };
 use ancho_exec::plan::file_write::{FileTarget, WrittenFile, decode_written};
 use ancho_files::write::HiveLayout;

@@ -8,10 +8,8 @@ use ancho_core::{
     dialect::folded,
     error::{Condition, Error, ErrorKind, Result},
     ids::TableId,
-    spec::{
-        Writes,
-        source::{SourceSpec, data_format::Format},
-    },
+    source::{Format, SourceSpec},
+    spec::Writes,
 };
 use ancho_files::Columns;
 use ancho_frontend::caller::Caller;
@@ -52,8 +50,7 @@ impl StatementContext {
         let was_planned = planned.lock().take().is_some();
         // PostgreSQL's tools rely on the error.
         let is_strict = caller.context().settings.dialect().is_postgresql();
-        if !was_planned || is_strict || copy.files.read_options().is_none_or(|options| options.format() != Format::Csv)
-        {
+        if !was_planned || is_strict || copy.files.read_options().is_none_or(|options| options.format != Format::Csv) {
             return Err(error);
         }
         Box::pin(self.copy_rows(copy, &planned, Some(&error), caller)).await

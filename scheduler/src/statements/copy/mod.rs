@@ -13,7 +13,7 @@ mod to;
 
 use ancho_core::{
     error::{Error, Result},
-    spec::source::{SourceSpec, long_option_name},
+    source::{SourceSpec, long_option_name},
 };
 use ancho_files::write::Style;
 use ancho_frontend::caller::Caller;
@@ -268,7 +268,7 @@ fn word(parser: &mut Parser<'_>) -> Result<String, ParserError> {
 
 #[cfg(test)]
 mod tests {
-    use ancho_core::{spec::source::FileFormat, sql_text::Verb};
+    use ancho_core::{source::FileFormat, sql_text::Verb};
 
     use super::*;
 

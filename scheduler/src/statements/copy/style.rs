@@ -1,7 +1,7 @@
 //! The options and formats that only `COPY … TO` has.
 use ancho_core::{
     error::{Error, Result},
-    spec::source::{SourceSpec, data_format::Format, long_option_name},
+    source::{Format, SourceSpec, long_option_name},
 };
 use ancho_files::write::{Framing, Style};
 
@@ -26,7 +26,7 @@ pub(super) fn files_and_style(
     let states_header =
         options.iter().any(|(name, value)| long_option_name(name) == "csv_has_header" && value != "auto");
     let files = files::source(location, options)?;
-    let written = files.read_options().filter(|_| !reads).map(|options| options.format());
+    let written = files.read_options().filter(|_| !reads).map(|options| options.format);
     if states_header && written == Some(Format::Jsonl) {
         return Err(Error::invalid("csv_has_header (header) is an option for writing CSV; remove it"));
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use ancho_core::{
     error::{Error, Result},
     object_stores::NewFile,
-    spec::source::{Compression, ReadOptions, SourceSpec, data_format::Format},
+    source::{Compression, Format, ReadOptions, SourceSpec},
     text_types::TextType,
 };
 use ancho_files::write::{Style, write_file};
@@ -48,7 +48,7 @@ impl StatementContext {
             let target = &directory;
             let written = Box::pin(reader.attempts(|_, attempt| async move {
                 let (plan, schema) =
-                    caller.unless_gone(self.exported(&attempt, query, parameters, options.format()).boxed()).await?;
+                    caller.unless_gone(self.exported(&attempt, query, parameters, options.format).boxed()).await?;
                 caller.unless_gone(Box::pin(target.write(&attempt, plan, schema, copy))).await
             }))
             .await;
@@ -62,7 +62,7 @@ impl StatementContext {
             .attempts(|_, attempt| async move {
                 let file = caller.unless_gone(NewFile::create(&copy.files)).await?;
                 let (plan, schema) =
-                    caller.unless_gone(self.exported(&attempt, query, parameters, options.format()).boxed()).await?;
+                    caller.unless_gone(self.exported(&attempt, query, parameters, options.format).boxed()).await?;
                 // If this is cancelled, dropping the file removes its parts.
                 let work = async move {
                     let rows = attempt.stream(plan).await.map_err(|failure| failure.error)?;
@@ -146,7 +146,7 @@ fn write_options(target: &SourceSpec) -> Result<ReadOptions> {
     if !options.encoding.as_deref().is_none_or(is_utf8) {
         return Err(Error::invalid("csv_encoding (encoding): COPY TO writes UTF-8 only; remove the option"));
     }
-    if matches!(options.format(), Format::Csv | Format::Jsonl) && options.compression.is_none() {
+    if matches!(options.format, Format::Csv | Format::Jsonl) && options.compression.is_none() {
         options.compression = Some(Compression::of_path(target.from.path()));
     }
     Ok(options)

@@ -5,11 +5,7 @@ use super::{
     FileFormat, Location, Secret, SourceSpec,
     columns::read_columns,
     http_file,
-    remote::{
-        Remote, http,
-        kind::{RemoteKind, SUPPORTED},
-        mapping,
-    },
+    remote::{Remote, RemoteKind, SUPPORTED, http, mapping},
 };
 use crate::{
     runtime::error::Result,
@@ -32,7 +28,7 @@ impl Location {
             Self::File(path) => Ok(vec![path.clone()]),
             Self::S3 { .. } => Ok(Vec::new()),
             Self::Cloud(cloud) => cloud.local_files().map(Secret::resolve).collect(),
-            Self::Remote(remote) => (remote.kind().declaration().local_paths)(remote),
+            Self::Remote(remote) => (remote.kind.declaration().local_paths)(remote),
         }
     }
 }
@@ -88,7 +84,7 @@ fn read_remote(dataset: &mut Fields<'_>, kind: RemoteKind, from: &str, problems:
     let params = string_map(dataset, "params", problems);
     let bytes = from.len() + params.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
     let params = params.into_iter().map(|(name, value)| (name, Secret::new(value))).collect();
-    let mut remote = Remote { kind: kind.into(), from: from.to_owned(), params };
+    let mut remote = Remote { kind, from: from.to_owned(), params };
     let file = if kind == RemoteKind::Http { http::file_path(&remote) } else { None };
     let (format, columns) = match file {
         Some(path) => (http_file::read(dataset, &mut remote, path, problems), Vec::new()),

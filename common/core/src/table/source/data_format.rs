@@ -1,4 +1,4 @@
-//! The formats of data files. A new one is a variant here; the released enum of the same name cannot grow.
+//! The formats of data files.
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -21,14 +21,11 @@ pub enum Format {
     Jsonl,
     /// Vortex.
     Vortex,
-    /// Stands for a format of a later release.
-    #[cfg(test)]
-    Added,
 }
 
 impl Format {
-    /// By the extension, in any case, also before that of a compression. Not for `GeoJSON`: released versions pass over
-    /// it beside other files, and take its URL for an API.
+    /// By the extension, in any case, also before that of a compression. Not for `GeoJSON`, which is skipped
+    /// beside other files, and whose URL is read as an API.
     #[must_use]
     pub fn of_path(path: &str) -> Option<Self> {
         format_name(path).filter(|name| *name != GEOJSON).and_then(Self::named)
@@ -50,8 +47,6 @@ impl Format {
         match self {
             Self::Parquet | Self::Csv => ClusterVersion::V1,
             Self::Jsonl | Self::Vortex => ClusterVersion::V2,
-            #[cfg(test)]
-            Self::Added => ClusterVersion(99),
         }
     }
 }
@@ -63,8 +58,6 @@ impl fmt::Display for Format {
             Self::Csv => "CSV",
             Self::Jsonl => "JSON Lines",
             Self::Vortex => "Vortex",
-            #[cfg(test)]
-            Self::Added => "Added",
         })
     }
 }

@@ -59,7 +59,7 @@ impl Default for CsvOptions {
 impl FileFormat {
     /// The variant that stores these options.
     pub(super) fn of(options: ReadOptions, schema_infer_max_records: Option<usize>) -> Self {
-        let simple = if options.format() == Format::Csv {
+        let simple = if options.format == Format::Csv {
             let (csv, default) = (&options.csv, CsvOptions::default());
             Self::Csv(CsvOptions {
                 has_header: csv.has_header,
@@ -80,7 +80,7 @@ impl FileFormat {
     pub(super) fn options(&self) -> Option<ReadOptions> {
         match self {
             Self::Snapshot | Self::Remote => None,
-            Self::Parquet => Some(ReadOptions::of(Format::Parquet)),
+            Self::Parquet => Some(ReadOptions::new(Format::Parquet)),
             Self::Files(options) => Some(ReadOptions::clone(options)),
             Self::Csv(csv) => {
                 let byte = |c: char| u8::try_from(c).ok();
@@ -94,7 +94,7 @@ impl FileFormat {
                     skip_rows: None,
                     quoted_is_null: csv.quoted_is_null,
                 };
-                Some(ReadOptions { csv, ..ReadOptions::of(Format::Csv) })
+                Some(ReadOptions { csv, ..ReadOptions::new(Format::Csv) })
             }
         }
     }

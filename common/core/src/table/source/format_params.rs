@@ -113,7 +113,7 @@ pub(super) fn read_format(
     let format = Format::named(name);
     refuse_inapplicable(params, format, problems);
     let Some(format) = format else { return Some(FileFormat::Snapshot) };
-    options.set_format(format);
+    options.format = format;
     options.set_newer(GEOJSON, (name == GEOJSON).into());
     options.set_newer(AUTO_HEADER, (format == Format::Csv && detects_header(params)).into());
     if name == "tsv" {

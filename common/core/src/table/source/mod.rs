@@ -1,9 +1,8 @@
 //! Where the rows of a dataset come from, and how to read them.
 pub(crate) mod cloud;
 mod columns;
-mod compat;
 mod connector;
-pub mod data_format;
+mod data_format;
 mod format;
 mod format_params;
 mod http_file;
@@ -23,7 +22,7 @@ use serde_norway::{Mapping, Value};
 
 use self::{cloud::Cloud, columns::read_columns, format_params::read_format, prefix::snapshot_prefix, s3::read_s3};
 pub use self::{
-    compat::Format,
+    data_format::{Format, is_geojson_name},
     format::{CsvOptions, FileFormat},
     location::Location,
     options::{Compression, CsvDialect, ReadOptions, long_option_name},

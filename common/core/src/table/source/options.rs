@@ -2,8 +2,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    compat::Format,
-    data_format::{self, GEOJSON},
+    data_format::{Format, GEOJSON},
     json_path::{JSON_PATH, JsonPath},
 };
 use crate::values::convert::TextRules;
@@ -36,7 +35,7 @@ impl Compression {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ReadOptions {
-    /// `file_format`. It is `Parquet` for a format that the enum lacks.
+    /// `file_format`.
     pub format: Format,
     /// `file_compression_type`. `None`: detected by the first bytes.
     pub compression: Option<Compression>,
@@ -78,34 +77,10 @@ pub(super) const SKIP_AFTER_HEADER: &str = "csv_skip_after_header";
 pub(super) const JSON_COLUMN: &str = "json_column";
 const SHEET: &str = "sheet";
 const ALL_STRINGS: &str = "all_varchar";
-const FORMAT_ENTRY: &str = "file_format=";
 const NULL_ENTRY: &str = "more_null=";
 
 /// Released programs build the struct, so newer options are entries of `column_types` with an empty name.
 impl ReadOptions {
-    /// The defaults, for any format.
-    #[must_use]
-    pub fn of(format: data_format::Format) -> Self {
-        let mut options = Self::default();
-        options.set_format(format);
-        options
-    }
-
-    /// `file_format`. Use it instead of the field, which cannot hold every format.
-    #[must_use]
-    pub fn format(&self) -> data_format::Format {
-        let stated = self.entries().find_map(|entry| serde_json::from_str(entry.strip_prefix(FORMAT_ENTRY)?).ok());
-        stated.unwrap_or_else(|| self.format.into())
-    }
-
-    pub(super) fn set_format(&mut self, format: data_format::Format) {
-        self.column_types.retain(|(name, entry)| !(name.is_empty() && entry.starts_with(FORMAT_ENTRY)));
-        self.format = format.into();
-        if format != data_format::Format::from(self.format) {
-            self.column_types.push((String::new(), format!("{FORMAT_ENTRY}{}", serde_json::json!(format))));
-        }
-    }
-
     /// `csv_has_header: auto`
     #[must_use]
     pub fn detects_header(&self) -> bool {
@@ -161,7 +136,7 @@ impl ReadOptions {
     pub(super) fn shapes_json(&self) -> bool {
         self.is_geojson()
             || [JSON_PATH, JSON_COLUMN].iter().any(|key| self.newer_text(key).is_some())
-            || (self.format() == data_format::Format::Jsonl && !self.csv.has_header)
+            || (self.format == Format::Jsonl && !self.csv.has_header)
     }
 
     /// The text is a workbook's sheet, whose rows count as one line each, whatever line breaks their cells have.

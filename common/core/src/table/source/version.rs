@@ -8,7 +8,7 @@ impl SourceSpec {
     pub fn since(&self) -> ClusterVersion {
         let of_form = match (&self.format, &self.from) {
             (FileFormat::Snapshot, _) => ClusterVersion::V1,
-            (_, Location::Remote(remote)) => remote.since(remote.kind().declaration().modes[0]),
+            (_, Location::Remote(remote)) => remote.since(remote.kind.declaration().modes[0]),
             (FileFormat::Files(_) | FileFormat::Remote, _) | (_, Location::Cloud(_)) => ClusterVersion::V2,
             (FileFormat::Parquet | FileFormat::Csv(_), Location::File(_) | Location::S3 { .. }) => ClusterVersion::V1,
         };
@@ -17,7 +17,7 @@ impl SourceSpec {
                 ClusterVersion::V4
             }
             FileFormat::Files(options) if options.shapes_json() => ClusterVersion::V4,
-            FileFormat::Files(options) if options.has_newer() => options.format().since().max(ClusterVersion::V3),
+            FileFormat::Files(options) if options.has_newer() => options.format.since().max(ClusterVersion::V3),
             _ => ClusterVersion::V1,
         };
         let is_anonymous = self.s3.as_ref().is_some_and(S3Options::is_anonymous);

@@ -14,7 +14,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
     recovery::{Inventory, Seen, Timeline},
-    source::remote::kind::RemoteKind,
+    source::remote::RemoteKind,
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -214,5 +214,5 @@ impl ClusterState {
 /// Whether a table follows a replication slot of PostgreSQL.
 fn follows_slot(table: &Table) -> bool {
     let spec = table.dataset.as_ref().filter(|_| table.is_streamed()).and_then(|dataset| dataset.spec().ok());
-    spec.is_some_and(|spec| spec.source.remote().is_some_and(|remote| remote.kind() == RemoteKind::Postgres))
+    spec.is_some_and(|spec| spec.source.remote().is_some_and(|remote| remote.kind == RemoteKind::Postgres))
 }

@@ -30,7 +30,7 @@ pub struct Push {
 
 fn problems(remote: &Remote) -> Vec<Problem> {
     let mut problems = schema_registry::problems(remote);
-    for (key, value) in remote.params.iter().filter(|(key, _)| !schema_registry::is_key(remote.kind(), key)) {
+    for (key, value) in remote.params.iter().filter(|(key, _)| !schema_registry::is_key(remote.kind, key)) {
         let checked = value.check().and_then(|()| match (key.as_str(), value.resolve_with(|_| None)) {
             (AVRO_SCHEMA, _) if remote.params.contains_key("cdc_schema_registry_url") => {
                 Err("give a schema or a registry, not both: their events cannot be told apart".to_owned())

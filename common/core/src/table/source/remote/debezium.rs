@@ -227,7 +227,7 @@ pub(super) fn is_connection_key(key: &str) -> bool {
 }
 
 fn is_registry_key(remote: &Remote, key: &str) -> bool {
-    schema_registry::is_key(remote.kind(), key)
+    schema_registry::is_key(remote.kind, key)
 }
 
 pub(super) fn needs_version_3(remote: &Remote) -> bool {
@@ -278,7 +278,7 @@ pub fn is_ignored(key: &str) -> bool {
 #[must_use]
 pub fn problems(remote: &Remote) -> Vec<Problem> {
     let mut problems = schema_registry::problems(remote);
-    let registry = schema_registry::key(remote.kind(), "url");
+    let registry = schema_registry::key(remote.kind, "url");
     if let Err(message) = check_topic(remote.target()) {
         problems.push(Problem { param: None, message });
     }
@@ -307,15 +307,11 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::table::source::{Secret, remote::kind::RemoteKind};
+    use crate::table::source::{Secret, remote::RemoteKind};
 
     fn remote(params: &[(&str, &str)]) -> Remote {
         let params = [(SERVERS, "a:1, b")].iter().chain(params).map(|(k, v)| ((*k).to_owned(), Secret::new(*v)));
-        Remote {
-            kind: RemoteKind::Debezium.into(),
-            from: "debezium:shop.public.t".to_owned(),
-            params: params.collect(),
-        }
+        Remote { kind: RemoteKind::Debezium, from: "debezium:shop.public.t".to_owned(), params: params.collect() }
     }
 
     #[test]

@@ -23,8 +23,7 @@ use crate::{
         error::{Error, Result},
     },
     table::source::{
-        Secret,
-        data_format::Format,
+        Format, Secret,
         json_path::{JSON_PATH, JsonPath},
     },
 };

@@ -98,7 +98,7 @@ fn is_own_key(key: &str) -> bool {
 }
 
 fn problems(remote: &Remote) -> Vec<Problem> {
-    let is_shared = |key: &str| debezium::is_connection_key(key) || schema_registry::is_key(remote.kind(), key);
+    let is_shared = |key: &str| debezium::is_connection_key(key) || schema_registry::is_key(remote.kind, key);
     let mut shared = remote.clone();
     shared.params.retain(|key, _| is_shared(key));
     let own = rules::checked(remote, None, |key: &str, value: &Secret| {

@@ -1,4 +1,4 @@
-//! The kinds of remote sources. A new one is a variant here; the released enum of the same name cannot grow.
+//! The kinds of remote sources.
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -42,9 +42,6 @@ pub enum RemoteKind {
     FlightSql,
     /// `kafka:topic`
     Kafka,
-    /// Stands for a kind of a later release.
-    #[cfg(test)]
-    Added,
 }
 
 impl RemoteKind {
@@ -115,8 +112,6 @@ impl RemoteKind {
             Self::Databricks => databricks::DECLARATION,
             Self::FlightSql => flight_sql::DECLARATION,
             Self::Kafka => kafka::DECLARATION,
-            #[cfg(test)]
-            Self::Added => Declaration { since: |_, _| ClusterVersion(99), ..localpod::DECLARATION },
         }
     }
 

@@ -41,7 +41,7 @@ pub(super) fn needs_version_3(remote: &Remote) -> bool {
 /// Whether a parameter says how to authenticate to a store.
 pub(super) fn states_credentials(remote: &Remote) -> bool {
     let ends = ["key", "secret", "token", "auth", "service_account", "credentials", "path", "file", "signature"];
-    let mut settings = remote.params.keys().filter_map(|key| setting(remote.kind(), key));
+    let mut settings = remote.params.keys().filter_map(|key| setting(remote.kind, key));
     settings.any(|(scope, name)| scope != Scope::Catalog && ends.iter().any(|end| name.ends_with(end)))
 }
 

@@ -96,7 +96,7 @@ pub(super) fn is_key(key: &str) -> bool {
 
 pub(super) fn problems(remote: &Remote) -> Vec<Problem> {
     let mut problems = rules::checked(remote, None, |key, value| rule(key).map_or(Ok(()), |rule| rule.check(value)));
-    let registry = schema_registry::key(remote.kind(), "url");
+    let registry = schema_registry::key(remote.kind, "url");
     problems.extend(rules::excludes(remote, AVRO_SCHEMA, &registry));
     let has = |key: &str| remote.params.contains_key(key);
     match literal(remote, FORMAT).as_deref() {

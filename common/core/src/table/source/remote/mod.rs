@@ -6,7 +6,7 @@ pub mod dynamodb;
 pub mod flight_sql;
 pub mod http;
 pub mod kafka;
-pub mod kind;
+mod kind;
 pub mod lake;
 pub mod localpod;
 pub mod mapping;
@@ -19,10 +19,9 @@ pub mod schema_registry;
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
+pub use self::kind::RemoteKind;
+pub(crate) use self::kind::SUPPORTED;
 use super::Secret;
-pub use super::compat::RemoteKind;
 use crate::runtime::{error::Result, release::ClusterVersion};
 
 /// What is known of a kind of source without its connector, which a build may lack.
@@ -41,9 +40,8 @@ pub(crate) struct Declaration {
 }
 
 /// A source as declared. It is stored and sent with its secrets as references, which the reading process resolves.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remote {
-    /// It is `Http` for a kind that the enum lacks, which the prefix of `from` then names.
     pub kind: RemoteKind,
     /// The `from` key, with its prefix. It contains no credentials.
     pub from: String,
@@ -60,29 +58,18 @@ pub struct Problem {
 }
 
 impl Remote {
-    /// Which connector reads it. Use it instead of the field, which cannot hold every kind.
-    #[must_use]
-    pub fn kind(&self) -> kind::RemoteKind {
-        match self.kind {
-            RemoteKind::Http => kind::RemoteKind::of(&self.from)
-                .filter(|named| RemoteKind::from(*named) == RemoteKind::Http)
-                .unwrap_or(kind::RemoteKind::Http),
-            released => released.into(),
-        }
-    }
-
     /// `from` without the connector's prefix; for HTTP, the whole URL.
     #[must_use]
     pub fn target(&self) -> &str {
-        match (self.kind(), self.from.split_once(':')) {
-            (kind::RemoteKind::Http, _) | (_, None) => &self.from,
+        match (self.kind, self.from.split_once(':')) {
+            (RemoteKind::Http, _) | (_, None) => &self.from,
             (_, Some((_, target))) => target,
         }
     }
 
     /// The oldest cluster version that can store it with this refresh mode.
     pub(crate) fn since(&self, refresh_mode: &str) -> ClusterVersion {
-        (self.kind().declaration().since)(self, refresh_mode).max(kind::v3_if(mapping::is_used(self)))
+        (self.kind.declaration().since)(self, refresh_mode).max(kind::v3_if(mapping::is_used(self)))
     }
 
     /// Checks `from` and `params` without resolving secrets or contacting the source.
@@ -90,6 +77,6 @@ impl Remote {
     pub fn problems(&self) -> Vec<Problem> {
         let params = self.own_params().map(|(key, value)| (key.clone(), value.clone())).collect();
         let own = Self { kind: self.kind, from: self.from.clone(), params };
-        (self.kind().declaration().problems)(&own).into_iter().chain(mapping::problems(self)).collect()
+        (self.kind.declaration().problems)(&own).into_iter().chain(mapping::problems(self)).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! The parameters of a schema registry, which `kafka:`, `debezium:` and `cdc:` have under their own prefixes.
 use url::Url;
 
-use super::{Problem, Remote, kind::RemoteKind};
+use super::{Problem, Remote, RemoteKind};
 use crate::{
     runtime::error::{Error, Result},
     table::source::Secret,
@@ -27,7 +27,7 @@ pub(super) fn is_key(kind: RemoteKind, given: &str) -> bool {
 }
 
 fn param<'a>(remote: &'a Remote, name: &str) -> Option<&'a Secret> {
-    remote.params.get(&key(remote.kind(), name))
+    remote.params.get(&key(remote.kind, name))
 }
 
 /// The registry of a source as an HTTP API, if it has one.
@@ -36,9 +36,9 @@ fn param<'a>(remote: &'a Remote, name: &str) -> Option<&'a Secret> {
 /// The URL is a reference that is not set, or that is no URL.
 pub fn api(remote: &Remote) -> Result<Option<Remote>> {
     let Some(from) = param(remote, "url").map(Secret::resolve).transpose()? else { return Ok(None) };
-    check_url(&from).map_err(|message| Error::invalid(format!("`{}`: {message}", key(remote.kind(), "url"))))?;
+    check_url(&from).map_err(|message| Error::invalid(format!("`{}`: {message}", key(remote.kind, "url"))))?;
     let params = CLIENT_KEYS.iter().filter_map(|(name, http)| Some(((*http).to_owned(), param(remote, name)?.clone())));
-    Ok(Some(Remote { kind: RemoteKind::Http.into(), from, params: params.collect() }))
+    Ok(Some(Remote { kind: RemoteKind::Http, from, params: params.collect() }))
 }
 
 fn check_url(text: &str) -> Result<(), String> {
@@ -54,7 +54,7 @@ pub(super) fn local_paths(remote: &Remote) -> Result<Vec<String>> {
 
 pub(super) fn problems(remote: &Remote) -> Vec<Problem> {
     let needs =
-        |other: &str| param(remote, other).map(drop).ok_or_else(|| format!("it needs `{}`", key(remote.kind(), other)));
+        |other: &str| param(remote, other).map(drop).ok_or_else(|| format!("it needs `{}`", key(remote.kind, other)));
     let problem = |name: &str| {
         let value = param(remote, name)?;
         let checked = value.check().and_then(|()| match name {
@@ -65,7 +65,7 @@ pub(super) fn problems(remote: &Remote) -> Vec<Problem> {
             "password" => needs("username"),
             _ => needs("url"),
         });
-        Some(Problem { param: Some(key(remote.kind(), name)), message: checked.err()? })
+        Some(Problem { param: Some(key(remote.kind, name)), message: checked.err()? })
     };
     ["url", "username", "password", "ca_location"].into_iter().filter_map(problem).collect()
 }

@@ -12,7 +12,7 @@ use crate::{
     runtime::error::{Error, Result},
     table::source::{
         S3Options, Secret,
-        remote::{Remote, kind::RemoteKind, rules},
+        remote::{Remote, RemoteKind, rules},
     },
 };
 
@@ -47,7 +47,7 @@ impl Catalog {
     /// The URL is not that of a table.
     pub fn of(remote: &Remote) -> Result<Option<Self>, String> {
         let target = remote.target();
-        if remote.kind() != RemoteKind::Iceberg || !(target.starts_with("http://") || target.starts_with("https://")) {
+        if remote.kind != RemoteKind::Iceberg || !(target.starts_with("http://") || target.starts_with("https://")) {
             return Ok(None);
         }
         let usage = || "write iceberg:https://HOST/v1/namespaces/NAMESPACE/tables/TABLE".to_owned();

@@ -9,8 +9,7 @@ use super::{
 use crate::table::source::{
     Secret,
     remote::{
-        Problem, Remote,
-        kind::RemoteKind,
+        Problem, Remote, RemoteKind,
         rules::{self, Rule},
     },
 };
@@ -21,7 +20,7 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
     // A catalog's table may be in any store.
     let scopes = match Catalog::of(remote) {
         Ok(Some(_)) => Ok(vec![Scope::Catalog, Scope::S3, Scope::Gcs, Scope::Azure]),
-        Ok(None) if remote.kind() == RemoteKind::Databricks => Ok(vec![Scope::S3, Scope::Gcs, Scope::Azure]),
+        Ok(None) if remote.kind == RemoteKind::Databricks => Ok(vec![Scope::S3, Scope::Gcs, Scope::Azure]),
         Ok(None) => location(remote.target()).map(|location| vec![Scope::of(&location)]),
         Err(message) => Err(message),
     };
@@ -33,7 +32,7 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
     });
     let mut keys: BTreeMap<String, &String> = BTreeMap::new();
     for (key, value) in &remote.params {
-        let message = match setting(remote.kind(), key) {
+        let message = match setting(remote.kind, key) {
             None => Some("unknown parameter".to_owned()),
             Some((scope, _)) if scope != Scope::Any && !scopes.contains(&scope) => {
                 Some("this parameter does not apply to the table's location: remove it".to_owned())
@@ -81,6 +80,6 @@ fn store_problem(remote: &Remote, scope: Scope, keys: &BTreeMap<String, &String>
     params.retain(|name, value| name != "s3_endpoint" || !value.contains("${"));
     let (name, error) = checked(root, params).err()?;
     let key = name.and_then(|name| keys.get(&name));
-    let key = key.or_else(|| keys.values().find(|key| setting(remote.kind(), key).is_some_and(|(of, _)| of == scope)));
+    let key = key.or_else(|| keys.values().find(|key| setting(remote.kind, key).is_some_and(|(of, _)| of == scope)));
     Some(Problem { param: key.map(|key| (*key).clone()), message: error.message })
 }

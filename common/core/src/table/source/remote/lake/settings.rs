@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use crate::table::source::{
     Location, Secret,
-    remote::{Remote, kind::RemoteKind},
+    remote::{Remote, RemoteKind},
 };
 
 /// The settings of catalogs that need cluster version 3.
@@ -37,7 +37,7 @@ impl Scope {
 pub(super) fn store_params(remote: &Remote, store: Scope) -> BTreeMap<String, String> {
     let mut params = BTreeMap::new();
     for (key, value) in &remote.params {
-        let Some((scope, name)) = setting(remote.kind(), key) else { continue };
+        let Some((scope, name)) = setting(remote.kind, key) else { continue };
         if store == Scope::Local || (scope != store && scope != Scope::Any) {
             continue;
         }
@@ -74,7 +74,7 @@ pub(super) fn setting(kind: RemoteKind, key: &str) -> Option<(Scope, String)> {
 }
 
 pub(super) fn param(remote: &Remote, name: &str) -> Option<Secret> {
-    let is_named = |key: &str| setting(remote.kind(), key).is_some_and(|(_, found)| found == name);
+    let is_named = |key: &str| setting(remote.kind, key).is_some_and(|(_, found)| found == name);
     remote.params.iter().find(|(key, _)| is_named(key)).map(|(_, value)| value.clone())
 }
 
