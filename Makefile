@@ -51,7 +51,8 @@ CHOSEN = $(filter-out none,$(CONNECTORS)) $(if $(filter yes,$(BENCH)),,no-bench)
 # `CONNECTORS=all` is the default build, which has `ancho bench` too.
 FEATURES = $(if $(filter all,$(CONNECTORS)),$(AS_TESTS),--no-default-features $(addprefix --features=,$(CHOSEN)))
 # The features of the tests, so that a debug build with all connectors shares its dependencies with them.
-AS_TESTS = $(if $(filter release,$(PROFILE)),,--features=ancho-features/tests --features=ancho-sources/all)
+TEST_FEATURES = --features=ancho-features/tests --features=ancho-sources/all
+AS_TESTS = $(if $(filter release,$(PROFILE)),,$(TEST_FEATURES))
 
 # The build of the tests also runs the lints, where clippy is installed.
 LINTER := $(shell clippy-driver --version >/dev/null 2>&1 && echo "$(CURDIR)/.ci/rustc")
@@ -118,11 +119,11 @@ test-crate: setup-tests
 	.ci/test --cargo-profile $(TEST_PROFILE) --package $(CRATE) $(TEST_ARGS)
 
 # The last release, from which the full run upgrades. It is built once, and before today's binary, whose path it shares.
-RELEASED = ca846580
+RELEASED = 7639f35e
 export ANCHO_RELEASED_BINARY ?= $(abspath $(CARGO_TARGET_DIR))/released/ancho-$(RELEASED)
 .NOTPARALLEL:
 $(ANCHO_RELEASED_BINARY): | setup
-	.ci/build-release $(RELEASED) "$@"
+	.ci/build-release $(RELEASED) "$@" gate $(TEST_FEATURES)
 
 test-full: $(ANCHO_RELEASED_BINARY) setup-tests
 	ANCHO_GATE=full .ci/test --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
