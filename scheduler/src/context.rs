@@ -9,7 +9,7 @@ use ancho_control::{
 use ancho_core::{
     compute::workload::Workload,
     dialect::SqlDialect,
-    error::{Error, ErrorKind, Refinement, Result, is_join_out_of_memory},
+    error::{Condition, Error, ErrorKind, Result, is_join_out_of_memory},
     release::ClusterVersion,
     spool::Budget,
 };
@@ -587,7 +587,7 @@ impl StatementContext {
         let Some(transaction) = &self.within else { return work(self.clone()).await };
         if self.dialect().is_postgresql() {
             let text = format!("{what} cannot be rolled back; run it outside a transaction");
-            return Err(Error::unsupported(text).refined(Refinement::ActiveTransaction));
+            return Err(Error::unsupported(text).with(Condition::ActiveTransaction));
         }
         transaction.check_unchanged(what)?;
         let before = self.node.state();

@@ -1,7 +1,7 @@
 //! Statements that lacked memory because of other queries. They run again one at a time, so as not to fail each other again.
 use std::{sync::Arc, time::Duration};
 
-use ancho_core::error::{Error, Refinement, Result};
+use ancho_core::error::{Condition, Error, Result};
 use ancho_frontend::caller::Caller;
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use metrics::{counter, describe_counter};
@@ -54,7 +54,7 @@ impl Reruns {
     /// # Errors
     /// `Cancelled` or `Deadline` if it was stopped meanwhile; `Exhausted` after the last rerun.
     pub(crate) async fn wait_after(&mut self, error: &Error) -> Result<bool> {
-        if !error.has_condition(Refinement::MemoryContention) {
+        if !error.has_condition(Condition::MemoryContention) {
             return Ok(false);
         }
         let Some(pause) = self.pauses.next() else {
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     fn contention() -> Error {
-        Error::exhausted("no memory").refined(Refinement::MemoryContention)
+        Error::exhausted("no memory").with(Condition::MemoryContention)
     }
 
     #[tokio::test(start_paused = true)]

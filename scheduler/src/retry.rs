@@ -2,7 +2,7 @@
 use std::{future::Future, sync::Arc, time::Duration};
 
 use ancho_control::{raft::RaftNode, state::ClusterState};
-use ancho_core::error::{Condition, Error, ErrorKind, Refinement, Result};
+use ancho_core::error::{Condition, Error, ErrorKind, Result};
 use ancho_planner::{catalog::past::Refusal, options::PlanOptions, refusal::PlanResult};
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use futures::FutureExt;
@@ -143,7 +143,7 @@ where
 /// The cluster recovers by itself within moments; a source may not.
 pub(crate) fn passes(error: &Error) -> bool {
     matches!(error.kind, ErrorKind::Unavailable | ErrorKind::StaleRoute)
-        && error.condition != Some(Condition::SourceUnavailable)
+        && !error.has_condition(Condition::SourceUnavailable)
 }
 
 /// The error of a loss, with the reason why the statement did not survive it.
@@ -158,7 +158,7 @@ pub(crate) fn not_resumed(loss: &Error, cause: &Error) -> Error {
 pub fn surface(error: Error) -> Error {
     match error.kind {
         ErrorKind::StaleRoute => Error::unavailable(error.message),
-        _ if error.has_condition(Refinement::MemoryContention) => Error { condition: None, ..error },
+        _ if error.has_condition(Condition::MemoryContention) => error.without_condition(),
         _ => error,
     }
 }

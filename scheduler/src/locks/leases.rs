@@ -10,7 +10,7 @@ use std::{
 use ancho_control::{raft::RaftNode, state::locks::LockChange};
 use ancho_core::{
     duty::Wakeups,
-    error::{Error, Refinement},
+    error::{Condition, Error},
 };
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
@@ -68,7 +68,7 @@ fn end_losers(locks: &Locks) {
     let has_lapsed = renewed.is_none_or(|renewed| renewed.elapsed() >= HOLD);
     for grant in granted.iter().filter(|grant| has_lapsed || !listed.contains(&grant.id)) {
         let text = "the session has lost its locks, since its scheduler could not reach the others; connect again";
-        grant.session.terminate(Error::unavailable(text).refined(Refinement::Terminated));
+        grant.session.terminate(Error::unavailable(text).with(Condition::Terminated));
     }
 }
 

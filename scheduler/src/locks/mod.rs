@@ -20,7 +20,7 @@ use ancho_control::{
     },
 };
 use ancho_core::{
-    error::{Condition, Error, ErrorKind, Refinement, Result},
+    error::{Condition, Error, ErrorKind, Result},
     limits::too_large,
 };
 use ancho_frontend::session::Session;
@@ -100,7 +100,7 @@ pub(crate) fn owner(session: &Session) -> Uuid {
 
 pub(crate) fn timed_out(limit: Duration) -> Error {
     Error::new(ErrorKind::Deadline, format!("a lock was not granted within the lock_timeout of {limit:?}"))
-        .refined(Refinement::LockNotAvailable)
+        .with(Condition::LockNotAvailable)
 }
 
 pub(crate) async fn propose(node: &RaftNode, change: LockChange) -> Result<AnyOutcome> {
@@ -138,7 +138,7 @@ impl Locks {
             AnyOutcome::Added(AddedOutcome::Lock(LockOutcome::Busy)) => return Ok(None),
             AnyOutcome::Added(AddedOutcome::Lock(LockOutcome::Deadlock)) => {
                 let text = "deadlock detected: this session would wait for one that waits for it";
-                return Err(Error::conflict(text).refined(Refinement::Deadlock));
+                return Err(Error::conflict(text).with(Condition::Deadlock));
             }
             AnyOutcome::Added(AddedOutcome::Lock(LockOutcome::Full)) => {
                 return Err(too_large(format!("the sessions of a cluster may hold {MAX_LOCKS} locks; release some")));

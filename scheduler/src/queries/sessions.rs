@@ -10,7 +10,7 @@ use std::{
 
 use ancho_core::{
     clock::now_ms,
-    error::{Error, ErrorKind, Refinement},
+    error::{Condition, Error, ErrorKind},
 };
 use ancho_frontend::{
     request::{Principal, RequestContext},
@@ -223,7 +223,7 @@ impl Sessions {
         let mut reason = Error::new(ErrorKind::Cancelled, format!("the statement was cancelled by user {sender}"));
         if *signal == Signal::Terminate {
             reason.message = format!("the session was terminated by user {sender}");
-            reason = reason.refined(Refinement::Terminated);
+            reason = reason.with(Condition::Terminated);
             session.terminate(reason.clone());
             if let Some(transaction) = seen.transaction.and_then(|(transaction, _)| transaction.upgrade()) {
                 transaction.abort(&reason);

@@ -1,7 +1,7 @@
 //! Positions of the errors that do not come from the binder alone.
 use ancho_core::{
     dialect::SqlDialect,
-    error::{Condition, Culprit, Error, ErrorKind, Refinement, Result},
+    error::{Condition, Culprit, Error, ErrorKind, Result},
     sql_text::{Kind, Text, Verb, position_of, significant, skip_comments},
 };
 use ancho_frontend::positions::{at_offset, moved};
@@ -63,10 +63,10 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
         Some(Culprit::Name(table)) if verb == Alter && error.kind == ErrorKind::NotFound => {
             name_after(sql, table, &["table", "references"])
         }
-        None if verb == Alter && is_missing(&error, Refinement::UnknownObject) => {
+        None if verb == Alter && is_missing(&error, Condition::UnknownObject) => {
             significant(sql).skip_while(|token| !token.is("constraint")).nth(1).map(|name| name.start)
         }
-        None if creates && is_missing(&error, Refinement::UnknownSchema) => qualified_new_name(sql),
+        None if creates && is_missing(&error, Condition::UnknownSchema) => qualified_new_name(sql),
         // What `COPY` finds taken is a file.
         None if error.kind == ErrorKind::AlreadyExists && verb != Copy => {
             let before = ["table", "view", "index", "constraint", "function", "to", "as"];
@@ -87,7 +87,7 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
 }
 
 /// Only PostgreSQL's dialect has a SQLSTATE for each kind of missing object.
-fn is_missing(error: &Error, object: Refinement) -> bool {
+fn is_missing(error: &Error, object: Condition) -> bool {
     error.kind == ErrorKind::NotFound && SqlDialect::PostgreSql.reported(error.clone()).has_condition(object)
 }
 

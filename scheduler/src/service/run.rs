@@ -168,7 +168,7 @@ impl Run {
         self.statement.settle_locks().await;
         self.statement.limit_idle_time();
         let Err(mut error) = outcome else { return outcome };
-        if (error.condition == Some(Condition::Overloaded) || self.entry.stop_reason().is_some())
+        if (error.has_condition(Condition::Overloaded) || self.entry.stop_reason().is_some())
             && let Some(transaction) = self.statement.transaction()
             && self.statement.abort_transaction(transaction, &error).boxed().await
         {
@@ -202,7 +202,7 @@ impl Run {
     fn list_failed_prepare(&self, error: &Error) {
         let context = &self.statement.request;
         // A storm of refusals would push all other statements out of the list.
-        if context.is_probe || error.condition == Some(Condition::Overloaded) {
+        if context.is_probe || error.has_condition(Condition::Overloaded) {
             return;
         }
         let id = context.query_id.as_deref().map_or_else(new_statement_id, Arc::from);

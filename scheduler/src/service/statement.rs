@@ -1,7 +1,7 @@
 //! The ordinary path: a statement is parsed, authorized and run, and its outcome is audited.
 use ancho_control::raft::submit::in_statement;
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     sql_text::{Group, Text, Verb},
 };
 use ancho_frontend::{
@@ -103,7 +103,7 @@ impl StatementContext {
         if is_harmless || !chosen.unwrap_or_else(|| self.request.settings.is_read_only()) {
             return Ok(());
         }
-        Err(Error::invalid("the transaction is read-only").refined(Refinement::ReadOnlyTransaction))
+        Err(Error::invalid("the transaction is read-only").with(Condition::ReadOnlyTransaction))
     }
 
     /// Runs an update with at most one row of parameters. Each row is authorized and audited by itself.

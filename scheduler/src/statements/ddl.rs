@@ -5,7 +5,7 @@ use ancho_control::state::{KEY_NAME, NewTable};
 use ancho_core::{
     alter::check_visible_names,
     dialect::{SqlDialect, folded},
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     partition::limit::check_new_partitions,
     spec::settings,
     table_options::{CLUSTER_BY, TableOptions, UnsupportedTypeAction, check_table_option},
@@ -239,7 +239,7 @@ fn primary_key(constraints: &datafusion::common::Constraints, schema: &SchemaRef
                 return Err(Error::invalid(
                     "a table has one primary key; for several columns write PRIMARY KEY (a, b)",
                 )
-                .in_postgresql(Refinement::BadDefinition));
+                .in_postgresql(Condition::BadDefinition));
             }
             key = columns;
         }

@@ -13,7 +13,7 @@ use ancho_control::{
 };
 use ancho_core::{
     dialect::folded,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     identity::Role,
     release::ClusterVersion,
     sql_text::{Text, Verb, significant},
@@ -251,7 +251,7 @@ impl GrantStatement {
             Some(name) => Err(Error::not_found(format!(
                 "user {name} does not exist; grants go to users and roles made with CREATE USER and CREATE ROLE"
             ))
-            .in_postgresql(Refinement::UnknownObject)),
+            .in_postgresql(Condition::UnknownObject)),
             None => Ok(users),
         }
     }
@@ -272,7 +272,7 @@ impl GrantStatement {
                 if !columns.is_empty() {
                     let Objects::Tables(tables) = objects else {
                         let text = "privileges on columns need the names of tables";
-                        return Err(Error::invalid(text).refined(Refinement::BadGrant));
+                        return Err(Error::invalid(text).with(Condition::BadGrant));
                     };
                     changes.push(AccessChange::Columns(ColumnGrantChange {
                         revoke: self.revoke,
@@ -389,12 +389,12 @@ impl GrantStatement {
             possible = OF_SEQUENCES.into();
             if named.is_some_and(|named| !named.is_subset(&possible)) {
                 let text = "the privileges on a sequence are USAGE, SELECT and UPDATE";
-                return Err(Error::invalid(text).refined(Refinement::BadGrant));
+                return Err(Error::invalid(text).with(Condition::BadGrant));
             }
         }
         if let Some(privilege) = named.and_then(|named| named.difference(&possible).next()) {
             return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name()))
-                .in_postgresql(Refinement::BadGrant));
+                .in_postgresql(Condition::BadGrant));
         }
         let privileges = named.cloned().unwrap_or(possible);
         Ok(GrantChange { revoke: self.revoke, privileges, objects, users })
@@ -415,7 +415,7 @@ impl Defaults {
         if let Some(privilege) = privileges.difference(&possible).next() {
             let kind = if self.are_sequences { "sequences" } else { "tables" };
             let text = format!("{} is not a privilege on {kind}", privilege.name());
-            return Err(Error::invalid(text).refined(Refinement::BadGrant));
+            return Err(Error::invalid(text).with(Condition::BadGrant));
         }
         let (access, mut changes) = (access_of(request, state)?, Vec::new());
         for schema in self.schemas.iter().cloned().map(Some).chain(self.schemas.is_empty().then_some(None)) {
@@ -442,7 +442,7 @@ impl Defaults {
 }
 
 fn no_schema(name: &str) -> Error {
-    Error::not_found(format!("schema {name} does not exist")).in_postgresql(Refinement::UnknownSchema)
+    Error::not_found(format!("schema {name} does not exist")).in_postgresql(Condition::UnknownSchema)
 }
 
 /// Whether the objects are sequences, which `ON TABLE` may name too.
@@ -457,7 +457,7 @@ fn are_sequences(state: &ClusterState, on: &Objects, objects: &BTreeSet<Securabl
     };
     match names.filter(|_| wanted).find(|name| state.has_relation(name)) {
         Some(name) => Err(Error::invalid(format!("{name} is not a sequence; tables need a statement of their own"))
-            .refined(Refinement::WrongObjectType)),
+            .with(Condition::WrongObjectType)),
         None => Ok(wanted),
     }
 }
@@ -479,7 +479,7 @@ fn unsupported(text: &Text) -> Option<Error> {
                 .then_some("the privileges REFERENCES and TRIGGER are not supported; nothing needs them")
         }
     })?;
-    Some(Error::invalid(why).in_postgresql(Refinement::NotSupported))
+    Some(Error::invalid(why).in_postgresql(Condition::NotSupported))
 }
 
 /// Whether a statement that begins with `ALTER` is `ALTER DEFAULT PRIVILEGES`.

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, Command, DropBehavior, Table, TableName, definitions::Step};
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
     release::ClusterVersion,
     spec::{
@@ -115,7 +115,7 @@ impl Materialized {
                 let spec = &state.effective_spec(former)?;
                 if *with_data && spec.appends() {
                     let text = format!("{name} appends, which cannot be rolled back; refresh it outside a transaction");
-                    return Err(Error::unsupported(text).refined(Refinement::ActiveTransaction));
+                    return Err(Error::unsupported(text).with(Condition::ActiveTransaction));
                 }
                 let refreshed = match engine.transaction().filter(|_| *with_data) {
                     Some(transaction) => {
@@ -233,7 +233,7 @@ fn existing<'a>(state: &'a ClusterState, name: &TableName) -> Result<&'a Table> 
     match state.table(name) {
         Some(table) if table.is_materialized_view() => Ok(table.as_ref()),
         _ if state.has_relation(name) => {
-            Err(Error::invalid(format!("{name} is not a materialized view")).in_postgresql(Refinement::WrongObjectType))
+            Err(Error::invalid(format!("{name} is not a materialized view")).in_postgresql(Condition::WrongObjectType))
         }
         _ => Err(Error::not_found(format!("materialized view {name} does not exist"))),
     }

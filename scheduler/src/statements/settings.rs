@@ -11,7 +11,7 @@ use std::sync::Arc;
 use ancho_core::{
     calendar::written_dates::posix_zone,
     dialect::SqlDialect,
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
 };
 use ancho_frontend::{
     service::StatementKind,
@@ -216,7 +216,7 @@ impl StatementContext {
         } else if may_be_catalog && name == CATALOG {
             self.store_setting("schema", None, false)
         } else {
-            Err(Error::not_found(format!("schema {name} does not exist")).in_postgresql(Refinement::UnknownSchema))
+            Err(Error::not_found(format!("schema {name} does not exist")).in_postgresql(Condition::UnknownSchema))
         }
     }
 }

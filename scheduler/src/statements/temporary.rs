@@ -1,6 +1,6 @@
 //! The forms of temporary tables: `ON COMMIT`, `LOCAL` and `GLOBAL`. Also `SELECT … INTO`.
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     sql_text::Text,
 };
 use ancho_frontend::caller::Caller;
@@ -45,7 +45,7 @@ impl StatementContext {
         let Some(on_commit) = create.on_commit else { return work.await };
         let name = object_name(&create.name)?;
         let Some(session) = self.request.session.as_ref().filter(|_| name.is_temporary()) else {
-            return Err(Error::invalid("only a temporary table can have ON COMMIT").refined(Refinement::BadDefinition));
+            return Err(Error::invalid("only a temporary table can have ON COMMIT").with(Condition::BadDefinition));
         };
         let action = match on_commit {
             OnCommit::PreserveRows => return work.await,

@@ -7,7 +7,7 @@ use ancho_control::{
 };
 use ancho_core::{
     alter::ColumnChange,
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
     release::ClusterVersion,
 };
@@ -28,13 +28,13 @@ const WHAT: &str = "DDL that a rollback undoes";
 
 pub(super) fn not_undoable() -> Error {
     let text = "this change of a table cannot be rolled back; run it outside the transaction";
-    Error::unsupported(text).refined(Refinement::ActiveTransaction)
+    Error::unsupported(text).with(Condition::ActiveTransaction)
 }
 
 fn needs_drafts() -> Error {
     let text = "below cluster version 4, a transaction can make this change only to a table that it has just created, \
                 before a write, a savepoint or DDL that depends on it; run it outside the transaction";
-    Error::unsupported(text).refined(Refinement::ActiveTransaction)
+    Error::unsupported(text).with(Condition::ActiveTransaction)
 }
 
 impl StatementContext {

@@ -197,7 +197,7 @@ impl StatementContext {
             let conflict = dml::insert::hidden_conflict(&attempt, statement, &write.table)?;
             let written = self.run_write(&attempt, &state, write, parameters, caller).await;
             written.map_err(|failure| match conflict {
-                Some(error) if failure.error.condition == Some(Condition::DuplicateKey) => error.into(),
+                Some(error) if failure.error.has_condition(Condition::DuplicateKey) => error.into(),
                 _ => failure,
             })
         })

@@ -57,7 +57,7 @@ async fn conditions(
         if let ConstraintKind::Check(condition) = constraint.kind() {
             let error = dialect.reported(check_violation(table, name, condition, constraint));
             // Another SQLSTATE than that of a `CHECK` reaches the tasks in the error's mark.
-            violations.push(if error.condition == Some(Condition::CheckViolation) {
+            violations.push(if error.has_condition(Condition::CheckViolation) {
                 error.message
             } else {
                 error.to_string()

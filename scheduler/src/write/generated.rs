@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, FoundSequence, Table, definitions::is_pending_schema, is_internal_schema};
-use ancho_core::error::{Error, Refinement, Result};
+use ancho_core::error::{Condition, Error, Result};
 use ancho_exec::plan::row_checks::GeneratedColumns;
 use ancho_frontend::caller::Caller;
 use ancho_planner::options::PlanOptions;
@@ -153,7 +153,7 @@ impl Generator {
         let narrowed = cast(&values, given.data_type()).map_err(failed)?;
         if narrowed.null_count() > values.null_count() {
             let text = format!("the next value of sequence {} does not fit column {}", found.name, column.name);
-            return Err(Error::out_of_range(text).refined(Refinement::NumberOutOfRange));
+            return Err(Error::out_of_range(text).with(Condition::NumberOutOfRange));
         }
         if let Some(draws) = draws {
             draws.note_rows(found.id, values);

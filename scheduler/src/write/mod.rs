@@ -351,7 +351,7 @@ impl Writer {
             // A key that it did not find may have been added since; run again, it finds it.
             Err(error)
                 if kind.form() == WriteForm::Changes
-                    && error.condition == Some(Condition::DuplicateKey)
+                    && error.has_condition(Condition::DuplicateKey)
                     && self.written_since(table, touched.as_deref()).await? =>
             {
                 let text =

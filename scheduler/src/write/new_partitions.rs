@@ -82,7 +82,7 @@ impl Writer {
             return None;
         }
         let error = MissingKeys::default().add(table, &partitioner, rows).err()?;
-        (error.condition == Some(Condition::LimitExceeded)).then_some(error)
+        error.has_condition(Condition::LimitExceeded).then_some(error)
     }
 
     /// Whether a table gets its partitions as rows need them, so that empty ones may go.
@@ -98,7 +98,7 @@ impl Writer {
     /// After a write has failed at a limit, removes the empty partitions that came after `newest`. Another write that has
     /// rows staged in one finds its route outdated.
     pub(super) async fn undo_partitions(&self, table: TableId, newest: Option<PartitionId>, failure: &Error) {
-        if failure.condition != Some(Condition::LimitExceeded) {
+        if !failure.has_condition(Condition::LimitExceeded) {
             return;
         }
         if let Err(error) = Box::pin(self.drop_empty_partitions(table, newest)).await {

@@ -142,7 +142,7 @@ impl Writer {
             };
             drop(staged);
             let adds_only = target.form == WriteForm::Rows;
-            if failure.error.condition == Some(Condition::ManyNewPartitions) && !from_here {
+            if failure.error.has_condition(Condition::ManyNewPartitions) && !from_here {
                 // Keys that are generated, or differ from one run to the next, can only be counted as the rows pass.
                 from_here = are_keys_counted || !adds_only || table.generates();
                 are_keys_counted = true;

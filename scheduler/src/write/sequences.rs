@@ -8,7 +8,7 @@ use ancho_control::{
         FoundSequence, Outcome, Sequence, Table,
     },
 };
-use ancho_core::error::{Error, ErrorKind, Refinement, Result};
+use ancho_core::error::{Condition, Error, ErrorKind, Result};
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, options::PlanOptions};
 use arrow::{
     array::{ArrayRef, AsArray},
@@ -160,7 +160,7 @@ fn of_draw(error: Error, sequence: &FoundSequence) -> Error {
             };
             let end = if increment > 0 { max } else { min };
             Error::out_of_range(format!("{what} reached the end of its sequence ({end})"))
-                .in_postgresql(Refinement::SequenceLimit)
+                .in_postgresql(Condition::SequenceLimit)
         }
         _ => error,
     }

@@ -1,7 +1,7 @@
 //! Decides whether a write whose sort has run out of memory or disk may go on without it.
 use ancho_control::state::Table;
 use ancho_core::{
-    error::{Error, ErrorKind, Refinement, Result},
+    error::{Condition, Error, ErrorKind, Result},
     spec::settings::{TIME_COLUMN, keeps_repeats},
 };
 use ancho_exec::plan::{changes::KeyRule, write::WriteTarget};
@@ -59,7 +59,7 @@ pub(super) async fn check(
 
 /// Only then may the rows be written unsorted. If other queries held the memory, the statement runs again.
 fn is_too_large(error: &Error) -> bool {
-    error.kind == ErrorKind::Exhausted && !error.has_condition(Refinement::MemoryContention)
+    error.kind == ErrorKind::Exhausted && !error.has_condition(Condition::MemoryContention)
 }
 
 /// One of the keys that several rows have.
@@ -80,6 +80,6 @@ mod tests {
     fn rows_are_not_written_unsorted_because_of_other_queries() {
         let lack = Error::exhausted("no memory");
         assert!(is_too_large(&lack));
-        assert!(!is_too_large(&lack.refined(Refinement::MemoryContention)));
+        assert!(!is_too_large(&lack.with(Condition::MemoryContention)));
     }
 }

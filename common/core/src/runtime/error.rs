@@ -6,10 +6,10 @@
 //! [`DataFusionError::External`]. Between the tasks of a query only the string of that variant is kept, so an error displays
 //! as `ancho[code]: …`, or with a finer [`Condition`] as `ancho[code/sqlstate]: …`. This mark counts only at the very start.
 mod condition;
+mod dialects;
 mod engine;
 mod in_message;
 mod panics;
-mod refinement;
 mod spelling;
 mod stores;
 mod texts;
@@ -27,7 +27,6 @@ pub use condition::Condition;
 pub use in_message::culprit::Culprit;
 pub use in_message::files::{is_corrupt_parquet, is_file_changed};
 pub use panics::panic_text;
-pub use refinement::Refinement;
 pub use spelling::is_misspelling;
 pub use stores::store_kind;
 pub use texts::questions::server_selection_cause;
@@ -186,6 +185,8 @@ pub struct Error {
     pub message: String,
     /// What happened, for programs, where the kind is coarser than SQL is.
     pub condition: Option<Condition>,
+    /// Replaces the condition in the dialect `postgresql`.
+    postgresql: Option<Condition>,
 }
 
 /// Result with Ancho's error.
@@ -203,7 +204,7 @@ macro_rules! constructor {
 impl Error {
     /// Any kind. Credentials in the message's URLs are hidden.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: crate::runtime::redact::urls_in(message.into()), condition: None }
+        Self { kind, message: crate::runtime::redact::urls_in(message.into()), condition: None, postgresql: None }
     }
 
     constructor!(invalid, Invalid);
@@ -237,25 +238,38 @@ impl Error {
         let (mark, message) = text.strip_prefix("ancho[")?.split_once("]: ")?;
         let (code, state) = mark.split_once('/').unwrap_or((mark, ""));
         let kind = ErrorKind::from_code(code)?;
-        Some(Self { condition: refinement::of_sqlstate(state, kind), ..Self::new(kind, message) })
+        Some(Self { condition: Condition::of_sqlstate(state, kind), ..Self::new(kind, message) })
     }
 
-    /// The same error with its condition.
+    /// The same error with this condition in both dialects. One with the SQLSTATE of the error's kind counts as none.
     #[must_use]
     pub fn with(self, condition: Condition) -> Self {
-        Self { condition: Some(condition), ..self }
+        let condition = Some(condition).filter(|condition| condition.sqlstate() != self.kind.sqlstate());
+        Self { condition, postgresql: None, ..self }
+    }
+
+    /// The same error with the SQLSTATE of its kind in both dialects.
+    #[must_use]
+    pub fn without_condition(self) -> Self {
+        Self { condition: None, postgresql: None, ..self }
+    }
+
+    /// Whether it has this condition.
+    #[must_use]
+    pub fn has_condition(&self, condition: Condition) -> bool {
+        self.condition == Some(condition)
     }
 
     /// The SQLSTATE that clients see.
     #[must_use]
     pub fn sqlstate(&self) -> &'static str {
-        self.shown_condition().map_or_else(|| self.kind.sqlstate(), Condition::sqlstate)
+        self.condition.map_or_else(|| self.kind.sqlstate(), Condition::sqlstate)
     }
 
     /// The value of the header `retry-after`, in seconds, for an error that has one.
     #[must_use]
     pub fn retry_after(&self) -> Option<&'static str> {
-        (self.condition == Some(Condition::Overloaded)).then_some("1")
+        self.has_condition(Condition::Overloaded).then_some("1")
     }
 
     /// Prefixes the text with what was being done. The ends of a [failed call](Self::failed_call) stay in front.
@@ -269,7 +283,7 @@ impl Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.shown_condition() {
+        match self.condition {
             None => write!(f, "ancho[{}]: {}", self.kind.code(), self.message),
             Some(condition) => write!(f, "ancho[{}/{}]: {}", self.kind.code(), condition.sqlstate(), self.message),
         }
@@ -343,7 +357,7 @@ impl From<tonic::Status> for Error {
         match header("x-ancho-code").and_then(ErrorKind::from_code) {
             Some(kind) => Self {
                 kind,
-                condition: header("x-ancho-sqlstate").and_then(|state| refinement::of_sqlstate(state, kind)),
+                condition: header("x-ancho-sqlstate").and_then(|state| Condition::of_sqlstate(state, kind)),
                 ..error
             },
             None => error,

@@ -259,7 +259,7 @@ mod tests {
             ("{".repeat(10_000).as_str(), "more than 32 dimensions"),
         ] {
             let error = elements(text).unwrap_err();
-            assert!(error.condition == Some(Condition::BadCast) && error.message.ends_with(why), "{error}");
+            assert!(error.has_condition(Condition::BadCast) && error.message.ends_with(why), "{error}");
         }
     }
 

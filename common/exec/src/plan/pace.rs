@@ -29,7 +29,7 @@ use std::{
 
 use ancho_core::{
     compute::account::Account,
-    error::{Error, ErrorKind, Refinement, panic_text},
+    error::{Condition, Error, ErrorKind, panic_text},
     limits::{
         joins::{self, JoinInput},
         outflow::Outflow,
@@ -436,7 +436,7 @@ fn abandoned() -> DataFusionError {
 fn evicted() -> DataFusionError {
     let text = "the query was furthest over its share of a node's memory when another needed it; raise --memory, or run \
                 fewer large queries at once";
-    Error::exhausted(text).refined(Refinement::MemoryContention).into()
+    Error::exhausted(text).with(Condition::MemoryContention).into()
 }
 
 struct InSlices {
@@ -706,7 +706,7 @@ mod tests {
         eviction.cancel();
         dropped.cancelled().await;
         for last in [woken.await.unwrap(), idle.next().await] {
-            assert!(Error::from(last.unwrap().unwrap_err()).has_condition(Refinement::MemoryContention));
+            assert!(Error::from(last.unwrap().unwrap_err()).has_condition(Condition::MemoryContention));
         }
         assert!(!end.is_cancelled());
     }

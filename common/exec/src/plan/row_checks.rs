@@ -61,7 +61,7 @@ impl RowChecks {
             let holds = holds.as_boolean_opt().ok_or_else(|| Error::internal("a CHECK condition is not Boolean"))?;
             if holds.false_count() > 0 {
                 let error = Error::from_text(violation, ErrorKind::Invalid);
-                return Err(Error { condition: error.condition.or(Some(Condition::CheckViolation)), ..error });
+                return Err(if error.condition.is_some() { error } else { error.with(Condition::CheckViolation) });
             }
         }
         Ok(())

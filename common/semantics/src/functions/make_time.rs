@@ -6,7 +6,7 @@ use ancho_core::{
         instants::{DAY, SECOND, datetime, nanoseconds, nanoseconds_of, ticks, to_ticks, zone_of},
         offsets::{offset_at, parse_zone},
     },
-    error::{Error, Refinement},
+    error::{Condition, Error},
     storable::INTERVAL,
 };
 use arrow::{
@@ -47,7 +47,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("make_timestamp", &[Integer, Integer, Integer, Integer, Integer, Double], TIMESTAMP, |a, n| {
             let invalid = || {
                 DataFusionError::from(
-                    Error::invalid("a field of make_timestamp is out of range").refined(Refinement::DateTimeOverflow),
+                    Error::invalid("a field of make_timestamp is out of range").with(Condition::DateTimeOverflow),
                 )
             };
             map_rows::<TimestampMicrosecondArray, i64>(a, n, |row| timestamp(row).map(Some).ok_or_else(invalid))

@@ -8,7 +8,7 @@ use ancho_core::{
     },
     convert::quoted,
     dialect::round_fraction,
-    error::{Condition, Error, Refinement},
+    error::{Condition, Error},
 };
 use arrow::{
     array::{ArrayRef, TimestampMicrosecondArray},
@@ -366,7 +366,7 @@ pub(super) fn read_all(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> 
         let read =
             Read::of(text, pieces).filter(|read| !read.has_12_hours || (1..=12).contains(&read.get(Field::Hour)));
         let read = read.ok_or_else(|| Error::invalid(message()).with(Condition::BadDateTime))?;
-        let beyond = || Error::out_of_range(message()).refined(Refinement::DateTimeOverflow);
+        let beyond = || Error::out_of_range(message()).with(Condition::DateTimeOverflow);
         Ok(Some(read.microseconds(row.boolean(2, false)).ok_or_else(beyond)?))
     })
 }

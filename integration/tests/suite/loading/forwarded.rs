@@ -60,7 +60,7 @@ fn four_executors_share_an_ingestion_and_the_last_row_of_a_key_wins() {
             "{failure}"
         );
         let failure = client.append("t", rows(7000, Some("-1"))?).await.err().context("a negative number")?;
-        ensure!(failure.error.condition == Some(Condition::CheckViolation), "{failure}");
+        ensure!(failure.error.has_condition(Condition::CheckViolation), "{failure}");
         let transaction = client.begin().await?;
         transaction.append("t", rows(7000, None)?).await?;
         expect(&transaction, "SELECT min(n) FROM t", 7000 - KEYS).await?;
@@ -70,7 +70,7 @@ fn four_executors_share_an_ingestion_and_the_last_row_of_a_key_wins() {
 
         client.update("CREATE TABLE u (k INT, n BIGINT UNIQUE, pad TEXT)").await?;
         let failure = client.append("u", rows(7000, Some("0"))?).await.err().context("equal values in two chunks")?;
-        ensure!(failure.error.condition == Some(Condition::DuplicateKey), "{failure}");
+        ensure!(failure.error.has_condition(Condition::DuplicateKey), "{failure}");
 
         // The scheduler routes the chunks of an executor that is gone, in their place.
         client.update("CREATE TABLE one (k INT PRIMARY KEY, n BIGINT, pad TEXT)").await?;

@@ -1,5 +1,5 @@
 //! The tables of `docs/errors.md`.
-use ancho_core::error::{Condition, ErrorKind, Refinement};
+use ancho_core::error::{Condition, ErrorKind};
 
 use super::check_page;
 
@@ -23,11 +23,8 @@ fn the_page_of_errors_is_current() {
     }
     check_page("docs/errors.md", "codes", &codes);
 
-    let conditions = Condition::ALL.iter().map(|condition| (condition.sqlstate(), condition.meaning()));
-    let mut rows: Vec<String> = conditions
-        .chain(Refinement::ALL.iter().copied())
-        .map(|(sqlstate, meaning)| format!("| {sqlstate} | {meaning} |\n"))
-        .collect();
+    let row = |condition: &Condition| format!("| {} | {} |\n", condition.sqlstate(), condition.meaning());
+    let mut rows: Vec<String> = Condition::ALL.iter().map(row).collect();
     rows.sort();
     check_page("docs/errors.md", "conditions", &format!("| SQLSTATE | meaning |\n|---|---|\n{}", rows.concat()));
 }

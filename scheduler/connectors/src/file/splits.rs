@@ -154,7 +154,7 @@ pub async fn first_null(files: &dyn TableProvider, required: &[String]) -> Optio
         let mut batches = split.read_without_nulls(required).ok()?;
         while let Some(batch) = batches.next().await {
             if let Err(error) = batch {
-                return Some(error).filter(|error| error.condition == Some(Condition::NotNull));
+                return Some(error).filter(|error| error.has_condition(Condition::NotNull));
             }
         }
     }

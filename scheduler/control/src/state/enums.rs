@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     limits::too_large,
     text_types::{ENUM_SCHEMA, MarkedType},
 };
@@ -87,7 +87,7 @@ impl EnumType {
         for label in &self.labels {
             if label.len() > MAX_LABEL_BYTES {
                 let text = format!("an enum label may have {MAX_LABEL_BYTES} bytes, and one has {}", label.len());
-                return Err(Error::invalid(text).refined(Refinement::BadName));
+                return Err(Error::invalid(text).with(Condition::BadName));
             }
             if !seen.insert(label) {
                 let text = format!("enum {} has the label '{label}' more than once", self.name);
@@ -99,7 +99,7 @@ impl EnumType {
 }
 
 fn has_dependent(what: &TableName, dependent: &str) -> Error {
-    Error::invalid(format!("{dependent} depends on type {what}")).refined(Refinement::HasDependents)
+    Error::invalid(format!("{dependent} depends on type {what}")).with(Condition::HasDependents)
 }
 
 impl ClusterState {
@@ -223,7 +223,7 @@ impl ClusterState {
         let is_renamed = before.as_ref().is_none_or(|before| before.name != after.name);
         if is_renamed && (self.enum_named(&after.name).is_some() || self.has_relation(&after.name)) {
             let text = format!("type {} already exists", after.name);
-            return Err(Error::already_exists(text).refined(Refinement::DuplicateObject));
+            return Err(Error::already_exists(text).with(Condition::DuplicateObject));
         }
         let others = self.enums().filter(|other| other.id != id);
         let (count, labels) = others.fold((1, after.labels.len()), |(n, all), other| (n + 1, all + other.labels.len()));

@@ -1,7 +1,7 @@
 //! Who has the privilege `READ FILES`. Admins always do.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_core::error::{Error, Refinement};
+use ancho_core::error::{Condition, Error};
 use serde::{Deserialize, Serialize};
 
 use super::{apply::Applied, cluster::ClusterState, command::Outcome};
@@ -55,9 +55,7 @@ impl ClusterState {
         if let Some(user) =
             users.iter().find(|user| *user != EVERYONE && self.user(user).is_none() && !self.is_subject(user))
         {
-            return Err(
-                Error::not_found(format!("user {user} does not exist")).in_postgresql(Refinement::UnknownObject)
-            );
+            return Err(Error::not_found(format!("user {user} does not exist")).in_postgresql(Condition::UnknownObject));
         }
         let readers = &mut self.accounts.file_readers;
         match revoke {

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     alter::ColumnChange,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
 };
 use serde::{Deserialize, Serialize};
@@ -50,7 +50,7 @@ impl ClusterState {
         }
         if self.foreign_keys(id).any(|(other, ..)| *other == name) || table.constraints()?.named.contains_key(&name) {
             return Err(Error::already_exists(format!("constraint {name} of table {} already exists", table.name))
-                .in_postgresql(Refinement::DuplicateObject));
+                .in_postgresql(Condition::DuplicateObject));
         }
         if self.foreign_keys(id).count() >= MAX_PER_TABLE {
             return Err(Error::invalid(format!("a table may have {MAX_PER_TABLE} foreign keys")));

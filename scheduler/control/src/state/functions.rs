@@ -8,7 +8,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     limits::too_large,
 };
 use serde::{Deserialize, Serialize};
@@ -129,7 +129,7 @@ pub fn no_function(name: &dyn fmt::Display) -> Error {
 /// The error for a definition that is wrong.
 #[must_use]
 pub fn bad_function(message: impl Into<String>) -> Error {
-    Error::invalid(message).refined(Refinement::BadFunction)
+    Error::invalid(message).with(Condition::BadFunction)
 }
 
 impl Function {
@@ -169,7 +169,7 @@ impl Function {
         }
         if !or_replace {
             let text = format!("function {name} exists; drop it first, or replace it");
-            return Err(Error::already_exists(text).refined(Refinement::DuplicateFunction));
+            return Err(Error::already_exists(text).with(Condition::DuplicateFunction));
         }
         let mut pairs = former.parameters.iter().zip(&self.parameters);
         if self.returns.oid != former.returns.oid || pairs.any(|(old, new)| old.name.is_some() && old.name != new.name)
@@ -265,7 +265,7 @@ impl ClusterState {
             Some(stored) => Err(Error::invalid(format!(
                 "{stored} stores rows that function {name} has computed; drop it first, or give the new function another name"
             ))
-            .refined(Refinement::HasDependents)),
+            .with(Condition::HasDependents)),
             None => Ok(()),
         }
     }
@@ -275,7 +275,7 @@ impl ClusterState {
         let function = functions.difference(dropped).next().map(|caller| format!("function {}", caller.name));
         match function.or_else(|| views.first().map(|view| format!("view {view}"))) {
             Some(caller) => Err(Error::invalid(format!("{caller} depends on it; drop that first, or write CASCADE"))
-                .refined(Refinement::HasDependents)),
+                .with(Condition::HasDependents)),
             None => Ok(()),
         }
     }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Error, Refinement},
+    error::{Condition, Error},
     identity::ADMIN,
     release::ClusterVersion,
 };
@@ -188,9 +188,7 @@ impl ClusterState {
     pub(super) fn change_grants(&mut self, change: &GrantChange) -> Applied {
         let GrantChange { revoke, privileges, objects, users } = change;
         if let Some(user) = users.iter().find(|user| !self.takes_grants(user)) {
-            return Err(
-                Error::not_found(format!("user {user} does not exist")).in_postgresql(Refinement::UnknownObject)
-            );
+            return Err(Error::not_found(format!("user {user} does not exist")).in_postgresql(Condition::UnknownObject));
         }
         let exists = |object: &Securable| if *revoke { self.can_revoke_on(object) } else { self.has_securable(object) };
         if let Some(object) = objects.iter().find(|object| !exists(object)) {

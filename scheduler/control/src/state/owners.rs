@@ -9,7 +9,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     identity::{ADMIN, Credential, Identity, Role},
     release::ClusterVersion,
     spec::query::{QueryOwner, StoredQuery},
@@ -305,7 +305,7 @@ impl ClusterState {
         let dependents = self.views_dropped_with(&relations, DropBehavior::Cascade)?;
         if let Some(view) = dependents.iter().find(|view| !cascade && !relations.contains(view)) {
             let text = format!("view {view} depends on what is to be dropped; drop it first, or write CASCADE");
-            return Err(Error::invalid(text).refined(Refinement::HasDependents));
+            return Err(Error::invalid(text).with(Condition::HasDependents));
         }
         for name in dependents.iter().chain(&relations) {
             self.remove_any_view(name);

@@ -8,7 +8,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
     limits::too_large,
 };
@@ -269,8 +269,7 @@ impl Policies {
 
 /// The error for a policy that a table lacks.
 fn no_policy(name: &str, table: &TableName) -> Error {
-    Error::not_found(format!("policy \"{name}\" for table \"{table}\" does not exist"))
-        .refined(Refinement::UnknownObject)
+    Error::not_found(format!("policy \"{name}\" for table \"{table}\" does not exist")).with(Condition::UnknownObject)
 }
 
 fn renamed(security: &mut RowSecurity, from: &TableName, to: &TableName) {
@@ -406,11 +405,11 @@ impl ClusterState {
         if let Some((name, policy)) = added {
             policy.validate()?;
             if let Some(role) = policy.roles.iter().find(|role| !self.has_grantee(role)) {
-                return Err(Error::not_found(format!("role {role} does not exist")).refined(Refinement::UnknownObject));
+                return Err(Error::not_found(format!("role {role} does not exist")).with(Condition::UnknownObject));
             }
             if security.policies.insert(name.clone(), policy).is_some() {
                 let text = format!("policy \"{name}\" for table \"{table}\" already exists");
-                return Err(Error::already_exists(text).refined(Refinement::DuplicateObject));
+                return Err(Error::already_exists(text).with(Condition::DuplicateObject));
             }
         }
         let policies = Arc::make_mut(&mut self.policies);
@@ -427,7 +426,7 @@ impl ClusterState {
     /// `NotFound`; `Invalid` for a view.
     pub fn check_policy_table(&self, name: &TableName) -> Result<()> {
         if self.view(name).is_some() || self.is_materialized_view(name) {
-            return Err(Error::invalid(format!("{name} is a view, not a table")).refined(Refinement::WrongObjectType));
+            return Err(Error::invalid(format!("{name} is a view, not a table")).with(Condition::WrongObjectType));
         }
         if self.has_relation(name) { Ok(()) } else { Err(Error::not_found(format!("table {name} does not exist"))) }
     }

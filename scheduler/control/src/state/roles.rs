@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     identity::{ADMIN, JWT_PREFIX, Role},
     limits::too_large,
     release::ClusterVersion,
@@ -164,7 +164,7 @@ pub(super) fn rename_key<T>(map: &mut BTreeMap<String, T>, name: &str, to: Optio
 /// The error for a role that is missing.
 #[must_use]
 pub fn no_role(name: &str) -> Error {
-    Error::not_found(format!("role {name} does not exist")).refined(Refinement::UnknownObject)
+    Error::not_found(format!("role {name} does not exist")).with(Condition::UnknownObject)
 }
 
 /// Checks the name of a new role, beyond what holds for users too.
@@ -173,7 +173,7 @@ pub fn no_role(name: &str) -> Error {
 /// `Invalid` for a reserved name.
 pub fn check_role_name(name: &str) -> Result<()> {
     if RESERVED.contains(&name) || name == EVERYONE || name.starts_with("pg_") {
-        return Err(Error::invalid(format!("the role name {name} is reserved")).refined(Refinement::ReservedName));
+        return Err(Error::invalid(format!("the role name {name} is reserved")).with(Condition::ReservedName));
     }
     Ok(())
 }
@@ -312,7 +312,7 @@ impl ClusterState {
                 if let Some(dependent) = self.first_dependent(&role) {
                     let text =
                         format!("role {role} cannot be dropped: it {dependent}; use REASSIGN OWNED or DROP OWNED");
-                    return Err(Error::invalid(text).refined(Refinement::HasDependents));
+                    return Err(Error::invalid(text).with(Condition::HasDependents));
                 }
                 self.change_users(UserChange::Drop { name: role, if_exists: false }, now_ms).map(drop)
             }
@@ -367,7 +367,7 @@ impl ClusterState {
             let above = self.roles_above(vec![role.as_str()], false);
             if let Some(member) = members.intersection(&above).next().filter(|_| !revoke) {
                 let text = format!("role {role} is a member of role {member}, and membership cannot form a cycle");
-                return Err(Error::invalid(text).refined(Refinement::BadGrant));
+                return Err(Error::invalid(text).with(Condition::BadGrant));
             }
             let all = &mut Arc::make_mut(&mut self.accounts.roles).memberships;
             for member in members {

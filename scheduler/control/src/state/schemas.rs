@@ -6,7 +6,7 @@ use std::{
 
 use ancho_core::{
     durability::{DURABILITY, Durability},
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
     release::ClusterVersion,
     spec::results_cache::ResultsCacheOptions,
@@ -254,7 +254,7 @@ impl ClusterState {
         }
         if self.has_schema(&name) {
             let exists = Error::already_exists(format!("schema {name} already exists"))
-                .in_postgresql(Refinement::DuplicateSchema);
+                .in_postgresql(Condition::DuplicateSchema);
             return if if_not_exists { Ok(()) } else { Err(exists) };
         }
         if self.objects.schemas.len() >= MAX_SCHEMAS {
@@ -290,7 +290,7 @@ impl ClusterState {
                 "schema {} is not empty: it contains {}; drop what it contains, or add CASCADE",
                 first.schema, first.table
             ))
-            .in_postgresql(Refinement::HasDependents));
+            .in_postgresql(Condition::HasDependents));
         }
         for table in tables.iter().filter(|table| table.dataset.is_some()) {
             self.check_delivered(table.id, "dropped")?;
@@ -335,7 +335,7 @@ impl ClusterState {
 }
 
 pub(super) fn no_schema(name: &str) -> Error {
-    Error::not_found(format!("schema {name} does not exist")).in_postgresql(Refinement::UnknownSchema)
+    Error::not_found(format!("schema {name} does not exist")).in_postgresql(Condition::UnknownSchema)
 }
 
 /// A temporary table or view stays in its schema, and no other enters it.

@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Error, ErrorKind, Refinement, Result},
+    error::{Condition, Error, ErrorKind, Result},
     identity::{ADMIN, Credential, Identity, Role, Secret},
     redact,
 };
@@ -316,7 +316,7 @@ impl ClusterState {
             return match if_not_exists {
                 true => Ok(Outcome::Done),
                 false => Err(Error::already_exists(format!("user {name} already exists"))
-                    .in_postgresql(Refinement::DuplicateObject)),
+                    .in_postgresql(Condition::DuplicateObject)),
             };
         }
         if self.accounts.users.len() >= MAX_USERS {
@@ -441,7 +441,7 @@ pub(super) fn check_not_built_in(name: &str) -> Result<()> {
 }
 
 pub(super) fn no_user(name: &str) -> Error {
-    Error::not_found(format!("user {name} does not exist")).in_postgresql(Refinement::UnknownObject)
+    Error::not_found(format!("user {name} does not exist")).in_postgresql(Condition::UnknownObject)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     limits::{too_complex, too_large},
 };
 use serde::{Deserialize, Serialize};
@@ -76,9 +76,9 @@ impl ClusterState {
         self.view(name).ok_or_else(|| match self.has_relation(name) {
             true if self.is_materialized_view(name) => {
                 Error::invalid(format!("{name} is a materialized view; write MATERIALIZED VIEW"))
-                    .in_postgresql(Refinement::WrongObjectType)
+                    .in_postgresql(Condition::WrongObjectType)
             }
-            true => Error::invalid(format!("{name} is a table, not a view")).in_postgresql(Refinement::WrongObjectType),
+            true => Error::invalid(format!("{name} is a table, not a view")).in_postgresql(Condition::WrongObjectType),
             false => Error::not_found(format!("view {name} does not exist")),
         })
     }
@@ -144,7 +144,7 @@ impl ClusterState {
             None => Ok(()),
             Some(_) => Err(Error::invalid(format!(
                 "{name} is a view, not a table; views are read-only, and changed by CREATE OR REPLACE, ALTER and DROP VIEW"
-            )).in_postgresql(Refinement::WrongObjectType)),
+            )).in_postgresql(Condition::WrongObjectType)),
         }
     }
 
@@ -222,7 +222,7 @@ impl ClusterState {
         // Hidden tables count: each takes its name when it is loaded.
         if self.awaited(name).is_some() || self.tables.values().any(|table| table.name == *name) {
             let error = Error::already_exists(format!("table {name} exists; drop it first, or choose another name"));
-            return Err(if may_replace { error.in_postgresql(Refinement::WrongObjectType) } else { error });
+            return Err(if may_replace { error.in_postgresql(Condition::WrongObjectType) } else { error });
         }
         if !may_replace && self.view(name).is_some() {
             return Err(Error::already_exists(format!("view {name} exists; drop it first, or replace it")));

@@ -8,7 +8,7 @@ use std::{
 use ancho_core::{
     compute::workload::Workload,
     compute_group,
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     identity::Role,
 };
 use serde::{Deserialize, Serialize};
@@ -142,7 +142,7 @@ impl Classes {
         if self.has(name) {
             return Ok(());
         }
-        Err(Error::not_found(format!("workload class {name} does not exist")).in_postgresql(Refinement::UnknownObject))
+        Err(Error::not_found(format!("workload class {name} does not exist")).in_postgresql(Condition::UnknownObject))
     }
 
     fn create(
@@ -155,7 +155,7 @@ impl Classes {
         check_name("a workload class", &name)?;
         if self.has(&name) {
             let error = Error::already_exists(format!("workload class {name} already exists"));
-            return if if_not_exists { Ok(()) } else { Err(error.in_postgresql(Refinement::DuplicateObject)) };
+            return if if_not_exists { Ok(()) } else { Err(error.in_postgresql(Condition::DuplicateObject)) };
         }
         if self.options.keys().filter(|name| built_in(name).is_none()).count() >= MAX_CLASSES {
             return Err(Error::invalid(format!("at most {MAX_CLASSES} workload classes can be created")));

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     clock::now_ms,
-    error::{Error, ErrorKind, Refinement},
+    error::{Condition, Error, ErrorKind},
     identity::Identity,
     postgres::Format,
     sql_text,
@@ -119,11 +119,11 @@ impl Connection {
         };
         tokio::time::timeout(limit, self.wire.peek()).await.unwrap_or_else(|_| {
             let (name, state) = match in_transaction {
-                true => ("idle_in_transaction_session_timeout", Refinement::IdleInTransaction),
-                false => ("idle_session_timeout", Refinement::IdleSession),
+                true => ("idle_in_transaction_session_timeout", Condition::IdleInTransaction),
+                false => ("idle_session_timeout", Condition::IdleSession),
             };
             let text = format!("the session was idle for longer than its {name} of {limit:?}");
-            Err(Error::new(ErrorKind::Deadline, text).refined(state).into())
+            Err(Error::new(ErrorKind::Deadline, text).with(state).into())
         })
     }
 

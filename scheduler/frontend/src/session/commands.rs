@@ -1,6 +1,6 @@
 //! Parses the statements about savepoints, prepared statements and the reset of a session.
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     sql_text::{Kind, Scanner, Token, Verb},
 };
 
@@ -105,7 +105,7 @@ pub(crate) fn deallocates(sql: &str) -> Option<Deallocate> {
 #[must_use]
 pub fn failed_transaction() -> Error {
     Error::invalid("an earlier statement of the transaction failed; send ROLLBACK, or ROLLBACK TO a savepoint")
-        .refined(Refinement::FailedTransaction)
+        .with(Condition::FailedTransaction)
 }
 
 pub(super) fn syntax_error(syntax: &str) -> Error {

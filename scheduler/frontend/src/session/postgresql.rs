@@ -1,7 +1,7 @@
 //! The settings of PostgreSQL that `postgresql.txt` lists: their types, units and ranges.
 use std::sync::LazyLock;
 
-use ancho_core::error::{Condition, Error, Refinement, Result};
+use ancho_core::error::{Condition, Error, Result};
 
 use super::values;
 
@@ -72,12 +72,12 @@ impl Parameter {
     pub fn checked(&self, value: Option<&str>) -> Result<Option<String>> {
         let Self { name, default, .. } = self;
         if self.effect == Effect::ReadOnly {
-            return Err(Error::invalid(format!("{name} cannot be changed")).refined(Refinement::ReadOnlySetting));
+            return Err(Error::invalid(format!("{name} cannot be changed")).with(Condition::ReadOnlySetting));
         }
         let Some(value) = value else { return Ok(None) };
         let stored = self.parsed(value.trim()).ok_or_else(|| {
             Error::invalid(format!("invalid value {value:?} for {name}; expected {}", self.expected()))
-                .refined(Condition::BadArgument)
+                .with(Condition::BadArgument)
         })?;
         if self.effect != Effect::Fixed {
             return Ok(Some(stored));

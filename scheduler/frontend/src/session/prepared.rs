@@ -2,7 +2,7 @@
 use std::borrow::Cow;
 
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     limits::too_large,
     sql_text::{Kind, Scanner, Token, Verb},
 };
@@ -76,7 +76,7 @@ impl Session {
         let mut state = self.state();
         if state.prepared.contains_key(&name) {
             let text = format!("prepared statement {name} already exists");
-            return Err(Error::invalid(text).refined(Refinement::DuplicateStatement));
+            return Err(Error::invalid(text).with(Condition::DuplicateStatement));
         }
         let bytes: usize = state.prepared.values().chain([&statement]).map(|known| known.sql.len()).sum();
         if state.prepared.len() >= MAX_STATEMENTS || bytes > MAX_BYTES {
@@ -125,7 +125,7 @@ pub(crate) fn expanded<'a>(sql: &'a str, session: Option<&Session>) -> Result<Co
 }
 
 fn unknown(name: &str) -> Error {
-    Error::invalid(format!("prepared statement {name} does not exist")).refined(Refinement::UnknownStatement)
+    Error::invalid(format!("prepared statement {name} does not exist")).with(Condition::UnknownStatement)
 }
 
 fn is_constant(tokens: &[Token<'_>]) -> bool {

@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_core::{
     dialect::SqlDialect,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     limits::too_large,
     tls,
 };
@@ -268,7 +268,7 @@ impl Settings {
         let of_postgresql = || postgresql::find(&wanted.to_ascii_lowercase()).map(|parameter| parameter.name);
         Self::names().find(|known| known.eq_ignore_ascii_case(wanted)).or_else(of_postgresql).ok_or_else(|| {
             Error::invalid(format!("unknown setting {name:?}; try one of {}", VARIABLE.join(", ")))
-                .in_postgresql(Refinement::UnknownObject)
+                .in_postgresql(Condition::UnknownObject)
         })
     }
 
@@ -280,7 +280,7 @@ impl Settings {
         if let Some(custom) = Self::custom(name) {
             return self.other(&custom).map(str::to_owned).ok_or_else(|| {
                 Error::invalid(format!("unknown setting {name:?}; this session has not set it"))
-                    .in_postgresql(Refinement::UnknownObject)
+                    .in_postgresql(Condition::UnknownObject)
             });
         }
         let name = Self::canonical(name)?;
@@ -450,7 +450,7 @@ fn check_fixed(name: &str, value: &str) -> Result<()> {
     match FIXED.iter().find(|fixed| fixed.0 == name) {
         Some((_, actual, same)) if !is_given(actual) && !same.iter().copied().any(is_given) => {
             let error = Error::unsupported(format!("{name} = {value:?} is not supported; it is always '{actual}'"));
-            Err(if is_read_only(name) { error.in_postgresql(Refinement::ReadOnlySetting) } else { error })
+            Err(if is_read_only(name) { error.in_postgresql(Condition::ReadOnlySetting) } else { error })
         }
         _ => Ok(()),
     }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
 use ancho_control::state::{ClusterState, Table, TableName, lookup::existing};
 use ancho_core::{
     alter::visible,
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
     source::remote::RemoteKind,
     spec::{DatasetSpec, refresh::ReadyState},
@@ -152,7 +152,7 @@ pub fn writable(state: &ClusterState, name: &TableName) -> Result<Arc<Table>> {
 pub(crate) fn not_ready(table: &Table) -> Error {
     if table.is_unpopulated() {
         let text = format!("materialized view {} has not been populated; use REFRESH MATERIALIZED VIEW", table.name);
-        return Error::invalid(text).refined(Refinement::NotPopulated);
+        return Error::invalid(text).with(Condition::WrongState);
     }
     Error::unavailable(format!(
         "dataset {0} was restored from a snapshot and is not ready until its first append ends; try again, or run \

@@ -51,7 +51,7 @@ use std::sync::Arc;
 
 use ancho_control::state::{Access, ClusterState, TableName, is_internal_schema, lookup::awaited};
 use ancho_core::{
-    error::{Error, Refinement, Result as CommonResult},
+    error::{Condition, Error, Result as CommonResult},
     tree::PlanTree,
 };
 use ancho_macros::async_trait;
@@ -126,7 +126,7 @@ pub fn table_name(reference: &TableReference) -> CommonResult<TableName> {
             reference.table()
         ))),
         Some(schema) if is_internal_schema(schema) => {
-            Err(Error::not_found(format!("schema {schema} does not exist")).in_postgresql(Refinement::UnknownSchema))
+            Err(Error::not_found(format!("schema {schema} does not exist")).in_postgresql(Condition::UnknownSchema))
         }
         Some(schema) => Ok(TableName { schema: schema.to_owned(), table: reference.table().to_owned() }),
     }

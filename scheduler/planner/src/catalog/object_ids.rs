@@ -7,7 +7,7 @@ use ancho_control::state::{
 };
 use ancho_core::{
     dialect::quoted,
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     postgres::PgType,
     sql_text::{quoted_identifier, significant},
     text_types::ENUM_SCHEMA,
@@ -135,7 +135,7 @@ pub(super) fn qualify_types(node: &mut impl Walk, bindings: &Bindings) {
 /// There is none.
 pub fn find_sequence(state: &ClusterState, scope: &Scope, text: &str) -> Result<FoundSequence> {
     if text.len() > MAX_NAME_BYTES {
-        return Err(Error::invalid("the name of a sequence is too long").refined(Refinement::BadName));
+        return Err(Error::invalid("the name of a sequence is too long").with(Condition::BadName));
     }
     let missing = || Error::not_found(format!("relation {text} does not exist"));
     if let Ok(id) = text.trim_start_matches('#').parse::<u32>() {
@@ -155,7 +155,7 @@ pub fn find_sequence(state: &ClusterState, scope: &Scope, text: &str) -> Result<
 
 #[must_use]
 pub fn not_a_sequence(name: &TableName) -> Error {
-    Error::invalid(format!("{name} is not a sequence")).refined(Refinement::WrongObjectType)
+    Error::invalid(format!("{name} is not a sequence")).with(Condition::WrongObjectType)
 }
 
 /// An expression as it is stored.

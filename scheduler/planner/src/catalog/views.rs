@@ -14,7 +14,7 @@ use std::{
 use ancho_control::state::{ClusterState, TableName, View};
 use ancho_core::{
     dialect::SqlDialect,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     limits::{too_complex, watch},
 };
 use ancho_macros::async_trait;
@@ -172,7 +172,7 @@ impl PlannedViews {
             watch::checkpoint()?;
             if self.open.lock().contains(&view.name) {
                 let text = format!("infinite recursion detected in a policy that reads view {}", view.name);
-                return Err(Error::invalid(text).refined(Refinement::PolicyRecursion));
+                return Err(Error::invalid(text).with(Condition::PolicyRecursion));
             }
             self.open.lock().push(view.name.clone());
             let planned = Box::pin(self.plan(session, view)).await;

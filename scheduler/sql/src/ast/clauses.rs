@@ -10,7 +10,7 @@ use std::{collections::HashSet, mem, ops::ControlFlow, sync::LazyLock};
 
 use ancho_core::{
     dialect::folded,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ignored::note,
     partition,
     walk::{Walk, walk_relations},
@@ -377,5 +377,5 @@ fn of_call(call: &mut Function) -> Result<()> {
     };
     Err(Error::invalid(format!("{name} is not an aggregate function, and takes no {misplaced}"))
         .with(Condition::Syntax)
-        .in_postgresql(Refinement::WrongObjectType))
+        .in_postgresql(Condition::WrongObjectType))
 }

@@ -3,7 +3,7 @@ use std::collections::HashMap;
 
 use ancho_core::{
     dialect::folded,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
 };
 use datafusion::logical_expr::sqlparser::ast::{Ident, NamedWindowDefinition, NamedWindowExpr, Select, WindowSpec};
 
@@ -26,7 +26,7 @@ pub(crate) fn named<'a>(name: &Ident, windows: &'a Windows) -> Result<&'a Window
     windows.get(&folded(name)).ok_or_else(|| {
         Error::invalid(format!("window {name} is not defined"))
             .with(Condition::Syntax)
-            .in_postgresql(Refinement::UnknownObject)
+            .in_postgresql(Condition::UnknownObject)
     })
 }
 

@@ -4,7 +4,7 @@ use std::{mem::replace, sync::Arc};
 use ancho_core::{
     calendar::written_dates::abbreviated_zone,
     dialect::folded,
-    error::{Condition, Error, Refinement, is_misspelling},
+    error::{Condition, Error, is_misspelling},
     limits::{chain_sql, too_complex},
 };
 use ancho_semantics::{
@@ -207,7 +207,7 @@ impl Binder<'_> {
         let advice = if lacks_over { Some("; a window function needs OVER".to_owned()) } else { advice };
         let message = format!("function {name} does not exist{}", advice.unwrap_or_default());
         let error = Error::invalid(message).with(Condition::UnknownFunction);
-        if lacks_over { error.in_postgresql(Refinement::WrongObjectType) } else { error }
+        if lacks_over { error.in_postgresql(Condition::WrongObjectType) } else { error }
     }
 
     /// The body of a function, with the arguments in place of its parameters.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use ancho_core::{
     calendar::precision::Precision,
     dialect::{Declared, folded},
-    error::{Condition, Error, Refinement},
+    error::{Condition, Error},
     postgres::{Base, PgType},
 };
 use ancho_semantics::{
@@ -248,9 +248,9 @@ impl Binder<'_> {
             }
             _ => {
                 let message = format!("type {written} does not exist, or is not supported");
-                let error = Error::invalid(message).with(Condition::UnknownType);
+                let error = Error::invalid(message).with(Condition::UnknownObject);
                 let is_interval = matches!(written, Sql::Interval { .. });
-                let error = if is_interval { error.in_postgresql(Refinement::NotSupported) } else { error };
+                let error = if is_interval { error.in_postgresql(Condition::NotSupported) } else { error };
                 return Err(error).at(|| if let Sql::Custom(name, _) = written { name.span() } else { Span::empty() });
             }
         };

@@ -6,7 +6,7 @@ use std::{
 
 use ancho_core::{
     dialect::folded,
-    error::{Condition, Error, Refinement},
+    error::{Condition, Error},
     limits::{too_complex, watch::checkpoint},
     tree::Tree,
     walk::walk_expressions,
@@ -363,7 +363,7 @@ pub(super) fn is_unnest(expr: &Expr) -> bool {
 
 pub(super) fn misplaced_window<T>(clause: &str) -> Result<T> {
     let message = format!("window functions are not allowed in {clause}; use QUALIFY or a subquery");
-    Err(Error::invalid(message).with(Condition::Grouping).in_postgresql(Refinement::Windowing).into())
+    Err(Error::invalid(message).with(Condition::Grouping).in_postgresql(Condition::Windowing).into())
 }
 
 impl Bound {

@@ -6,7 +6,7 @@ use std::{
 
 use ancho_core::{
     dialect::folded,
-    error::{Condition, Error, Refinement},
+    error::{Condition, Error},
 };
 use ancho_semantics::{
     exact::named_cast::{self, named_cast},
@@ -238,7 +238,7 @@ impl Binder<'_> {
         };
         match columns.first() {
             None => Err(Error::invalid(format!("{table} is no table of this FROM"))
-                .in_postgresql(Refinement::UnknownTable)
+                .in_postgresql(Condition::UnknownTable)
                 .into()),
             Some(first) if columns.iter().any(|own| own.table != first.table) => invalid(
                 Condition::AmbiguousColumn,

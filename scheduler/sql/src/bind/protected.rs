@@ -9,7 +9,7 @@ use std::{
 
 use ancho_core::{
     dialect::SqlDialect,
-    error::{Error, Refinement},
+    error::{Condition, Error},
     tree::{PlanTree, Tree},
 };
 use arrow::datatypes::{DataType, SchemaRef};
@@ -166,7 +166,7 @@ impl Binder<'_> {
         }
         if rules.has_subqueries && self.in_policies_of.contains(name) {
             let text = format!("infinite recursion detected in policy for relation \"{}\"", name.table());
-            return Err(Error::invalid(text).refined(Refinement::PolicyRecursion).into());
+            return Err(Error::invalid(text).with(Condition::PolicyRecursion).into());
         }
         if !rules.rows.is_empty() {
             let passes = self.rule(&rules.rows, name, &rows)?;
@@ -220,7 +220,7 @@ impl Binder<'_> {
         (self.ctes, self.insertion, self.dialect) = (ctes, insertion, dialect);
         (self.expanding, self.is_in_values) = (expanding, is_in_values);
         (self.budget.limit, self.naming.is_as_written, self.numbers) = (limit, was_as_written, numbers);
-        let all = all.map_err(|located| match located.error.has_condition(Refinement::PolicyRecursion) {
+        let all = all.map_err(|located| match located.error.has_condition(Condition::PolicyRecursion) {
             true => located.error,
             false => located.error.context(&format!("a policy of table {}", name.table())),
         })?;

@@ -57,25 +57,33 @@ pub struct Sought {
     pub targets: Vec<FieldRef>,
 }
 
+/// The conditions of names, clauses, stored rows and limits, which binding an expression again does not raise.
+const NOT_OF_TYPES: &[Condition] = &[
+    Condition::TooManyRows,
+    Condition::DivisionByZero,
+    Condition::BadPattern,
+    Condition::NotNull,
+    Condition::DuplicateKey,
+    Condition::CheckViolation,
+    Condition::Syntax,
+    Condition::DuplicateColumn,
+    Condition::AmbiguousColumn,
+    Condition::UnknownColumn,
+    Condition::UnknownObject,
+    Condition::DuplicateAlias,
+    Condition::Grouping,
+    Condition::BadPosition,
+    Condition::UnboundParameter,
+    Condition::LimitExceeded,
+    Condition::TooComplex,
+];
+
 impl Sought {
     /// If the error may be one of types or of a literal, and points at nothing yet.
     #[must_use]
     pub fn of(error: &Error, parameters: Option<&RecordBatch>) -> Option<Self> {
-        use Condition::{BadArgument, BadCast, BadDateTime, BadLimit, NoCast, Refined, TypeMismatch, UnknownFunction};
         let is_of_types = matches!(error.kind, ErrorKind::Invalid | ErrorKind::Unsupported)
-            && matches!(
-                error.condition,
-                None | Some(
-                    BadArgument
-                        | BadCast
-                        | BadDateTime
-                        | BadLimit
-                        | NoCast
-                        | TypeMismatch
-                        | UnknownFunction
-                        | Refined(_)
-                )
-            );
+            && !error.condition.is_some_and(|condition| NOT_OF_TYPES.contains(&condition));
         (is_of_types && error.culprit().is_none()).then(|| Self {
             error: error.clone(),
             parameters: parameters.cloned(),

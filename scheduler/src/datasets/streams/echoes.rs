@@ -81,7 +81,7 @@ pub(super) async fn stage(
 
 /// A key that a statement added after the stream looked for it.
 pub(super) fn as_conflict(error: Error) -> Error {
-    if error.condition == Some(Condition::DuplicateKey) { Error::conflict(error.message) } else { error }
+    if error.has_condition(Condition::DuplicateKey) { Error::conflict(error.message) } else { error }
 }
 
 /// Each is one write, which sees those before it.

@@ -10,7 +10,7 @@ use ancho_control::state::{
 use ancho_core::{
     alter::{ColumnChange, visible},
     dialect::SqlDialect,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::WriteId,
     release::ClusterVersion,
     sql_text::quoted_identifier,
@@ -182,7 +182,7 @@ fn check_per_row(plan: &LogicalPlan) -> Result<()> {
     let refused = |what: &str| Error::invalid(format!("{what} is not allowed in USING"));
     match plan {
         LogicalPlan::Aggregate(_) => Err(refused("an aggregate").with(Condition::Grouping)),
-        LogicalPlan::Window(_) => Err(refused("a window function").refined(Refinement::Windowing)),
+        LogicalPlan::Window(_) => Err(refused("a window function").with(Condition::Windowing)),
         LogicalPlan::Unnest(_) => Err(Error::unsupported("a function that returns rows is not allowed in USING")),
         other => other.inputs().into_iter().try_for_each(check_per_row),
     }

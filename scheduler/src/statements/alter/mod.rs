@@ -26,7 +26,7 @@ use ancho_control::state::{
     ClusterState, Command, ObjectChange, Table, TableName, definitions::Step, policies::PolicyChange,
 };
 use ancho_core::{
-    error::{Error, ErrorKind, Refinement, Result},
+    error::{Condition, Error, ErrorKind, Result},
     release::ClusterVersion,
     sql_text::Text,
 };
@@ -143,7 +143,7 @@ impl AlterTable {
         match state.table(&name) {
             None if !self.if_exists && state.view(&name).is_some() => {
                 let text = format!("{name} is a view, not a table; change it with CREATE OR REPLACE VIEW");
-                Err(Error::not_found(text).in_postgresql(Refinement::WrongObjectType))
+                Err(Error::not_found(text).in_postgresql(Condition::WrongObjectType))
             }
             None if !self.if_exists => Err(Error::not_found(format!("table {name} does not exist"))),
             table => Ok(table),
@@ -185,7 +185,7 @@ impl AlterTable {
         }
         if state.is_materialized_view(&name) {
             let text = format!("{name} is a materialized view; change it with CREATE OR REPLACE MATERIALIZED VIEW");
-            return Err(Error::unsupported(text).in_postgresql(Refinement::WrongObjectType));
+            return Err(Error::unsupported(text).in_postgresql(Condition::WrongObjectType));
         }
         let Some(table) = self.table(&state)? else { return Ok(0) };
         check_stores_rows(table)?;

@@ -11,7 +11,7 @@ use ancho_control::state::{
 use ancho_core::{
     alter::{ColumnChange, check_visible_name},
     dialect::{SqlDialect, folded},
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::{TableId, WriteId},
     partition::Partitioner,
     release::ClusterVersion,
@@ -266,7 +266,7 @@ impl Plan {
         let field = Field::clone(Shape::of(table).column(column)?);
         let refused = |why: &str| Error::invalid(format!("column {column} of table {} {why}", table.name));
         if table.primary_key.contains(column) {
-            return Err(refused("is in the primary key").refined(Refinement::BadDefinition));
+            return Err(refused("is in the primary key").with(Condition::BadDefinition));
         }
         if table.generation()?.identities.get(column).is_some_and(|identity| identity.serial.is_none()) {
             return Err(refused("is an identity column").with(Condition::Syntax));
@@ -294,7 +294,7 @@ impl Plan {
         let table = self.table();
         if !table.primary_key.is_empty() {
             let text = format!("table {} has a primary key already", table.name);
-            return Err(Error::invalid(text).refined(Refinement::BadDefinition));
+            return Err(Error::invalid(text).with(Condition::BadDefinition));
         }
         if let Some(twice) = key.columns.iter().enumerate().find(|(at, name)| key.columns[..*at].contains(name)) {
             let text = format!("the primary key names column {} twice", twice.1);
@@ -315,12 +315,10 @@ impl Plan {
         let (table, mut change) = (self.table(), unchanged(state, self.table())?);
         let Some(form) = change.constraints.index_forms()?.remove(index) else {
             if state.table_of_any_index(&table.name.schema, index).is_none() {
-                return Err(
-                    Error::not_found(format!("index {index} does not exist")).refined(Refinement::UnknownObject)
-                );
+                return Err(Error::not_found(format!("index {index} does not exist")).with(Condition::UnknownObject));
             }
             let text = format!("index {index} belongs to a constraint or to another table");
-            return Err(Error::invalid(text).refined(Refinement::WRONG_STATE));
+            return Err(Error::invalid(text).with(Condition::WrongState));
         };
         let is_usable =
             form.predicate.is_none() && form.keys == IndexForm::plain(&form.key_columns().unwrap_or_default()).keys;
@@ -328,7 +326,7 @@ impl Plan {
             change.constraints.named.remove(index).filter(|own| own.kind() == ConstraintKind::Unique && is_usable)
         else {
             let text = format!("index {index} must be unique, over columns in their default order, and without WHERE");
-            return Err(Error::invalid(text).refined(Refinement::WrongObjectType));
+            return Err(Error::invalid(text).with(Condition::WrongObjectType));
         };
         check_name(name)?;
         if name != index && !self.has_dropped(name) {
@@ -374,7 +372,7 @@ impl Plan {
                         "foreign key {name} of table {} depends on the primary key; drop it first, or write CASCADE",
                         other.name
                     );
-                    return Err(Error::invalid(text).refined(Refinement::HasDependents));
+                    return Err(Error::invalid(text).with(Condition::HasDependents));
                 }
                 self.dropped_foreign_keys.push(dependent);
             }

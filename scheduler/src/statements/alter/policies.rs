@@ -2,7 +2,7 @@
 use ancho_control::state::{ClusterState, TableName};
 use ancho_core::{
     dialect::folded,
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
 };
 use ancho_frontend::caller::Caller;
 use datafusion::logical_expr::sqlparser::ast::DropBehavior;
@@ -26,7 +26,7 @@ pub(super) fn check(state: &ClusterState, table: &TableName, actions: &[Action])
                 _ => continue,
             };
             let text = format!("{refused} a column is not supported while policy {name} of table {of} reads it");
-            return Err(Error::unsupported(text).refined(Refinement::NotSupported));
+            return Err(Error::unsupported(text).with(Condition::NotSupported));
         }
     }
     Ok(drops)

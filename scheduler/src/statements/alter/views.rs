@@ -8,7 +8,7 @@ use ancho_control::state::{
 use ancho_core::{
     alter::ColumnChange,
     dialect::{SqlDialect, folded},
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     release::ClusterVersion,
     spec::query::StoredQuery,
 };
@@ -204,7 +204,7 @@ impl StatementContext {
         let (state, mut users) = (self.state().await?, self.users_of(table, column).await?);
         if let Some(view) = users.first().filter(|_| behavior == ast::DropBehavior::Restrict) {
             let text = format!("view {view} depends on column {column}; drop it first, or write CASCADE");
-            return Err(Error::invalid(text).refined(Refinement::HasDependents));
+            return Err(Error::invalid(text).with(Condition::HasDependents));
         }
         users.extend(state.dependent_views(&users));
         for name in users {

@@ -7,7 +7,7 @@ use ancho_control::state::{
 };
 use ancho_core::{
     alter::ColumnChange,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::WriteId,
     release::ClusterVersion,
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
@@ -137,7 +137,7 @@ fn generation_after(table: &Table, change: &ColumnChange) -> Result<Generation> 
             table.name
         ));
         let is_drop = matches!(change, ColumnChange::Drop { .. });
-        return Err(if is_drop { error.in_postgresql(Refinement::HasDependents) } else { error });
+        return Err(if is_drop { error.in_postgresql(Condition::HasDependents) } else { error });
     }
     match change {
         ColumnChange::Add { .. } => {}

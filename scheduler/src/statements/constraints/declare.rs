@@ -7,7 +7,7 @@ use ancho_control::state::{
 };
 use ancho_core::{
     dialect::{SqlDialect, folded},
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     partition::{PartitionSpec, Partitioner},
     release::ClusterVersion,
     storable::is_key_type,
@@ -281,7 +281,7 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
 
 pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
     Error::already_exists(format!("constraint {name} of table {table} already exists"))
-        .in_postgresql(Refinement::DuplicateObject)
+        .in_postgresql(Condition::DuplicateObject)
 }
 
 /// The stored form of a column's default.
@@ -296,7 +296,7 @@ pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value
         None => Ok(sql),
     };
     verified.and_then(fixed).map_err(|mut error| {
-        if error.condition == Some(Condition::UnknownColumn) {
+        if error.has_condition(Condition::UnknownColumn) {
             "it cannot refer to a column; write a string in single quotes".clone_into(&mut error.message);
         }
         let error = error.context(&format!("DEFAULT of column {}", column.name()));

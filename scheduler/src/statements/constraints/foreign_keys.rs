@@ -4,7 +4,7 @@ use ancho_control::state::{
 };
 use ancho_core::{
     dialect::folded,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
     release::ClusterVersion,
 };
@@ -143,7 +143,7 @@ impl StatementContext {
     ) -> Result<()> {
         let Named::ForeignKey(key) = find(state, table, name)?.ok_or_else(|| no_constraint(table, name))? else {
             let text = format!("constraint {name} of table {} is not a foreign key", table.name);
-            return Err(Error::invalid(text).refined(Refinement::WrongObjectType));
+            return Err(Error::invalid(text).with(Condition::WrongObjectType));
         };
         let endings = [NOT_VALID, " INITIALLY DEFERRED", " INITIALLY IMMEDIATE", " NOT DEFERRABLE", " DEFERRABLE"];
         let actions = endings.into_iter().fold(key.options.as_str(), |rest, ending| rest.trim_end_matches(ending));

@@ -1,6 +1,6 @@
 //! Identity columns in DDL: their options, their text, and `ALTER COLUMN`.
 use ancho_control::state::{GenerationChange, Identity, IdentityKind, Sequence, Table};
-use ancho_core::error::{Condition, Error, Refinement, Result};
+use ancho_core::error::{Condition, Error, Result};
 use ancho_core::ignored::note;
 use ancho_sql::parse::identity::BEFORE_NAME;
 use arrow::datatypes::Field;
@@ -133,7 +133,7 @@ impl Alteration {
         let field = Shape::of(table).column(column)?;
         let refused = |why: &str| {
             Err(Error::invalid(format!("column {column} of table {} {why}", table.name))
-                .in_postgresql(Refinement::WRONG_STATE))
+                .in_postgresql(Condition::WrongState))
         };
         let generation = &mut change.generation;
         // A `SERIAL` was an identity before cluster version 4, so it still takes these changes.

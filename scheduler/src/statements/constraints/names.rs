@@ -1,7 +1,7 @@
 //! The statements that find a constraint of any kind by its name: `RENAME CONSTRAINT` and `SET CONSTRAINTS`.
 use ancho_control::state::{ClusterState, Command, ForeignKey, KEY_NAME, Table, TableName, definitions::Step};
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
     release::ClusterVersion,
 };
@@ -35,7 +35,7 @@ pub(super) fn find<'a>(state: &'a ClusterState, table: &Table, name: &str) -> Re
 
 pub(crate) fn no_constraint(table: &Table, name: &str) -> Error {
     Error::not_found(format!("constraint {name} of table {} does not exist", table.name))
-        .in_postgresql(Refinement::UnknownObject)
+        .in_postgresql(Condition::UnknownObject)
 }
 
 /// Checks that no index or relation of the table's schema has a name, and no constraint of the table.
@@ -143,12 +143,12 @@ impl StatementContext {
                 is_found = true;
                 if defers && !matches!(found, Named::ForeignKey(key) if key.is_deferrable()) {
                     let text = format!("constraint {name} is not deferrable");
-                    return Err(Error::invalid(text).refined(Refinement::WrongObjectType));
+                    return Err(Error::invalid(text).with(Condition::WrongObjectType));
                 }
             }
             if !is_found {
                 let text = format!("constraint {name} does not exist");
-                return Err(Error::not_found(text).refined(Refinement::UnknownObject));
+                return Err(Error::not_found(text).with(Condition::UnknownObject));
             }
         }
         Ok(())

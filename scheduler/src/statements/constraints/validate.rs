@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, Command, Constraint, ConstraintChange, ConstraintKind, Table};
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
 };
 use ancho_frontend::caller::Caller;
@@ -74,7 +74,7 @@ impl StatementContext {
             (_, Some(Constraint { check: Some(_), .. })) => return Ok(()),
             _ => {
                 let text = format!("constraint {name} of table {} is neither a CHECK nor a FOREIGN KEY", table.name);
-                return Err(Error::invalid(text).refined(Refinement::WrongObjectType));
+                return Err(Error::invalid(text).with(Condition::WrongObjectType));
             }
         };
         self.verify_stored(id, name, &constraint, None).await?;

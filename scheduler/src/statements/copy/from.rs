@@ -92,7 +92,7 @@ impl StatementContext {
             };
             let written = self.write_rows(&attempt, (&state, &table), plan, WriteKind::Append, caller).await;
             if let Err(failure) = &written
-                && failure.error.condition == Some(Condition::NotNull)
+                && failure.error.has_condition(Condition::NotNull)
                 && let Ok(files) = caller
                     .unless_gone(open(self, attempt.session(), &copy.files, &table, columns, failed).boxed())
                     .await

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, Table, lookup::existing};
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     sql_text::{Text, quoted_identifier},
 };
 use ancho_frontend::caller::Caller;
@@ -254,7 +254,7 @@ impl StatementContext {
             return self.change(&none, parameters, caller).boxed().await;
         };
         if key.num_columns() != columns.len() {
-            return Err(Error::invalid(format!("the ctid is not of table {name}")).refined(Refinement::WRONG_STATE));
+            return Err(Error::invalid(format!("the ctid is not of table {name}")).with(Condition::WrongState));
         }
         let equal =
             columns.iter().zip(values.len() + 1..).map(|(column, at)| format!("{} = ${at}", quoted_identifier(column)));

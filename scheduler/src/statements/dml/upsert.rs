@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, mem, ops::ControlFlow, sync::Arc};
 use ancho_control::state::{ConstraintKind, Table, policies::PolicyCommand};
 use ancho_core::{
     dialect::folded,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     row_ids,
     spec::{Writes, settings::keeps_repeats},
     tree::Tree,
@@ -244,7 +244,7 @@ impl Upsert {
         let error =
             Error::invalid(format!("ON CONFLICT: table {} has {problem}{at}", table.name)).with(Condition::BadPosition);
         Err(match &self.target {
-            Some(ConflictTarget::OnConstraint(_)) => error.in_postgresql(Refinement::UnknownObject),
+            Some(ConflictTarget::OnConstraint(_)) => error.in_postgresql(Condition::UnknownObject),
             Some(ConflictTarget::Columns(columns))
                 if columns.iter().any(|name| index_of(table, &folded(name)).is_err()) =>
             {

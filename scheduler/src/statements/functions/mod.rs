@@ -14,7 +14,7 @@ use ancho_control::{
 };
 use ancho_core::{
     dialect::SqlDialect,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     postgres::PgType,
     release::ClusterVersion,
     sql_text::quoted_identifier,
@@ -137,7 +137,7 @@ impl Target {
             }
             _ => {
                 let text = format!("several functions are called {}; add the types of its parameters", self.name);
-                return Err(Error::invalid(text).refined(Refinement::AmbiguousFunction));
+                return Err(Error::invalid(text).with(Condition::AmbiguousFunction));
             }
         };
         if found.is_none() && !if_exists {
@@ -197,12 +197,11 @@ async fn creation(
     let is_listed = is_built_in(engine.announcing(state)?.session(), name);
     if is_listed || planned(engine, state, &function, &bare, NO_SCHEMA).await.is_ok() {
         let text = format!("{name} is the name of a built-in function; choose another one");
-        return Err(Error::already_exists(text).refined(Refinement::DuplicateFunction));
+        return Err(Error::already_exists(text).with(Condition::DuplicateFunction));
     }
     let change = FunctionChange::Create { function: Box::new(function.clone()), or_replace };
-    let after = applied(state, &change).map_err(|error| {
-        if error.has_condition(Refinement::BadFunction) { error.at(places.repeated) } else { error }
-    })?;
+    let after = applied(state, &change)
+        .map_err(|error| if error.has_condition(Condition::BadFunction) { error.at(places.repeated) } else { error })?;
     // The body must need no search path, and no form of the binder may take the bare name.
     for (query, path) in [(&qualified, NO_SCHEMA), (&bare, schema.as_str())] {
         if let Err(error) = planned(engine, &after, &function, query, path).await {

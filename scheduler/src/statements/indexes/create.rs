@@ -9,7 +9,7 @@ use ancho_control::state::{
 };
 use ancho_core::{
     dialect::folded,
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ignored::note,
     release::ClusterVersion,
     sql_text::quoted_identifier,
@@ -275,7 +275,7 @@ fn method(parser: &mut Parser<'_>) -> Result<String> {
         return Ok(method);
     }
     let error = Error::not_found(format!("access method {method} does not exist"));
-    Err(error.in_postgresql(Refinement::UnknownObject).at(written.span))
+    Err(error.in_postgresql(Condition::UnknownObject).at(written.span))
 }
 
 fn key(parser: &mut Parser<'_>, columns: &mut Vec<Ident>) -> Result<Key> {

@@ -9,7 +9,7 @@ use ancho_control::state::{
     ClusterState, Command, ConstraintChange, MAX_COMMENT_BYTES, Table, TableName, details::IndexForm, lookup::existing,
 };
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ignored::note,
     limits::too_large,
     sql_text::{Text, significant},
@@ -208,11 +208,11 @@ impl IndexChange {
         let state = engine.state().await?;
         let missing = || {
             let error = Error::not_found(format!("index {index} does not exist"));
-            if matches!(self, Self::Drop) { error.in_postgresql(Refinement::UnknownObject) } else { error }
+            if matches!(self, Self::Drop) { error.in_postgresql(Condition::UnknownObject) } else { error }
         };
         let Some(table) = table_of(&state, index) else {
             if engine.dialect().is_postgresql() && state.has_relation(index) {
-                return Err(Error::invalid(format!("{index} is not an index")).refined(Refinement::WrongObjectType));
+                return Err(Error::invalid(format!("{index} is not an index")).with(Condition::WrongObjectType));
             }
             return if if_exists { Ok(0) } else { Err(missing()) };
         };
@@ -221,7 +221,7 @@ impl IndexChange {
             let text = format!("index {} belongs to a constraint of table {}; drop that", index.table, table.name);
             return match (if_exists, engine.dialect().is_postgresql()) {
                 (true, _) => Ok(0),
-                (false, true) => Err(Error::invalid(text).refined(Refinement::HasDependents)),
+                (false, true) => Err(Error::invalid(text).with(Condition::HasDependents)),
                 (false, false) => Err(missing()),
             };
         }
@@ -303,7 +303,7 @@ fn comment_on_constraint(
         || state.foreign_keys(table.id).any(|(other, ..)| other == name);
     if !exists {
         let error = Error::not_found(format!("constraint {name} of table {} does not exist", table.name));
-        return Err(error.in_postgresql(Refinement::UnknownObject));
+        return Err(error.in_postgresql(Condition::UnknownObject));
     }
     change.constraints.edit_details(|details| {
         details.constraint_comments.remove(name);

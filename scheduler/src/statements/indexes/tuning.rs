@@ -5,7 +5,7 @@ use ancho_control::state::{
 };
 use ancho_core::{
     dialect::{SqlDialect, folded},
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ignored::note,
     release::ClusterVersion,
     sql_text::significant,
@@ -204,7 +204,7 @@ impl Tuning {
                 if !table.has_index(index) =>
             {
                 let error = Error::not_found(format!("index {index} of table {} does not exist", table.name));
-                Err(error.in_postgresql(Refinement::UnknownObject))
+                Err(error.in_postgresql(Condition::UnknownObject))
             }
             Self::Column(column, _) => check_columns(&table.name, &table.schema.0, std::slice::from_ref(column)),
             Self::Include(included) => check_columns(&table.name, &table.schema.0, &included.columns),

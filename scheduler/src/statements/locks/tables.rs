@@ -9,7 +9,7 @@ use ancho_control::state::{
     lookup::existing,
 };
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
     node_calls::{NodeCalls, decode, encode},
     release::ClusterVersion,
@@ -88,7 +88,7 @@ pub(crate) fn serve(transactions: Transactions, locks: Arc<Locks>, calls: &NodeC
 impl StatementContext {
     pub(crate) async fn lock_tables(&self, statement: &LockTables) -> Result<u64> {
         let Some(transaction) = self.transaction() else {
-            return Err(Error::invalid("LOCK TABLE needs a transaction").refined(Refinement::NoTransaction));
+            return Err(Error::invalid("LOCK TABLE needs a transaction").with(Condition::NoTransaction));
         };
         let LockTables { names, mode, waits } = statement;
         let mut is_new = false;
@@ -110,7 +110,7 @@ impl StatementContext {
                 let taken = self.take_lock((LockTarget::Table(id), *mode), Scope::Transaction, *waits).await?;
                 if taken == Taken::Not {
                     let text = format!("table {name} is locked by another session");
-                    return Err(Error::conflict(text).refined(Refinement::LockNotAvailable));
+                    return Err(Error::conflict(text).with(Condition::LockNotAvailable));
                 }
                 if taken == Taken::Now && renews {
                     transaction.note_lock(false);

@@ -6,7 +6,7 @@ use ancho_control::state::{
     lookup::existing,
 };
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     sql_text::{quoted_identifier, significant},
 };
 use futures::FutureExt;
@@ -41,7 +41,7 @@ fn check_new(own: &EnumType, label: &str) -> Result<()> {
         return Ok(());
     }
     Err(Error::already_exists(format!("enum {} has the label {}", own.name, literal(label)))
-        .refined(Refinement::DuplicateObject))
+        .with(Condition::DuplicateObject))
 }
 
 /// Whether stored SQL has a label as a string, or in the text of an array.
@@ -107,7 +107,7 @@ impl Run<'_> {
         }
         let Some(own) = state.enum_named(name) else {
             return self
-                .unless_optional(Error::invalid(format!("type {name} does not exist")).with(Condition::UnknownType));
+                .unless_optional(Error::invalid(format!("type {name} does not exist")).with(Condition::UnknownObject));
         };
         self.check_owner(&state, &Owned::Type(name.clone()))?;
         let mut after = EnumType::clone(own);
@@ -128,7 +128,7 @@ impl Run<'_> {
             }
             Action::RenameTo(to) if *to == name.table => {
                 return Err(
-                    Error::already_exists(format!("type {name} already exists")).refined(Refinement::DuplicateObject)
+                    Error::already_exists(format!("type {name} already exists")).with(Condition::DuplicateObject)
                 );
             }
             Action::RenameTo(to) => after.name.table.clone_from(to),

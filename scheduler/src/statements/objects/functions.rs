@@ -6,7 +6,7 @@ use ancho_control::{
     state::{AddedCommand, ClusterState, CounterAction, CounterChange, FoundSequence, Privilege, Sequence},
 };
 use ancho_core::{
-    error::{Error, ErrorKind, Refinement, Result},
+    error::{Condition, Error, ErrorKind, Result},
     release::ClusterVersion,
 };
 use ancho_frontend::request::Principal;
@@ -65,7 +65,7 @@ fn view(call: &Call) -> Result<Arc<ClusterState>> {
 fn check_writable(call: &Call) -> Result<()> {
     if call.statement.settings().is_read_only() {
         let text = format!("{}() cannot run in a read-only transaction", call.name);
-        return Err(Error::invalid(text).refined(Refinement::ReadOnlyTransaction));
+        return Err(Error::invalid(text).with(Condition::ReadOnlyTransaction));
     }
     Ok(())
 }
@@ -107,7 +107,7 @@ async fn nextval(call: Call) -> Result<ArrayRef> {
         let count = u32::try_from(rows.len()).map_err(|_| Error::internal("a batch has too many rows"))?;
         let drawn = call.statement.writer().draw((&view, &sequence), count, None, Purpose::Client).await;
         let first = drawn.map_err(|error| match error.kind {
-            ErrorKind::OutOfRange => error.refined(Refinement::SequenceLimit),
+            ErrorKind::OutOfRange => error.with(Condition::SequenceLimit),
             _ => error,
         })?;
         let after = |steps: u32| sequence.options.after(first?, steps);
@@ -133,7 +133,7 @@ async fn setval(call: Call) -> Result<ArrayRef> {
             let value = given.value(*row);
             if !(min..=max).contains(&value) {
                 let text = format!("{value} is outside of sequence {}, which goes from {min} to {max}", sequence.name);
-                return Err(Error::out_of_range(text).refined(Refinement::NumberOutOfRange));
+                return Err(Error::out_of_range(text).with(Condition::NumberOutOfRange));
             }
             values[*row] = Some(value);
         }
@@ -155,7 +155,7 @@ fn current(call: &Call, sequence: &FoundSequence) -> Result<i64> {
 }
 
 fn undefined(what: &str) -> Error {
-    Error::invalid(format!("this session has not drawn from {what} yet")).refined(Refinement::WRONG_STATE)
+    Error::invalid(format!("this session has not drawn from {what} yet")).with(Condition::WrongState)
 }
 
 fn currval(call: &Call) -> Result<ArrayRef> {

@@ -3,7 +3,7 @@ use ancho_control::state::{
     AddedCommand, ClusterState, DropBehavior, FoundSequence, GenerationChange, Identity, IdentityKind, NamedSequence,
     Owned, OwningColumn, SequenceChange, Table, TableName, lookup::existing, roles::AccessChange,
 };
-use ancho_core::error::{Error, Refinement, Result};
+use ancho_core::error::{Condition, Error, Result};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_ids::not_a_sequence;
 use futures::FutureExt;
@@ -65,7 +65,7 @@ fn views_drawing(state: &ClusterState, sequence: &FoundSequence) -> Vec<TableNam
 }
 
 fn wrong_state(text: String) -> Error {
-    Error::invalid(text).refined(Refinement::WRONG_STATE)
+    Error::invalid(text).with(Condition::WrongState)
 }
 
 impl Run<'_> {
@@ -227,7 +227,7 @@ impl Run<'_> {
         for name in views_drawing(state, found) {
             if !cascade {
                 let text = format!("view {name} depends on sequence {}; drop it, or write CASCADE", found.name);
-                return Err(Error::invalid(text).refined(Refinement::HasDependents));
+                return Err(Error::invalid(text).with(Condition::HasDependents));
             }
             self.run_sql(&format!("DROP VIEW IF EXISTS {} CASCADE", name.quoted())).await?;
         }
@@ -293,7 +293,7 @@ impl StatementContext {
         if is_its_identity || !cascade {
             let advice = if is_its_identity { "use DROP IDENTITY" } else { "drop its default, or write CASCADE" };
             let text = format!("column {column} of table {table} depends on sequence {}; {advice}", found.name);
-            return Err(Error::invalid(text).refined(Refinement::HasDependents));
+            return Err(Error::invalid(text).with(Condition::HasDependents));
         }
         let drop_default = |_: &Table, change: &mut GenerationChange| {
             change.generation.identities.remove(column);

@@ -13,7 +13,7 @@ use ancho_control::{
     },
 };
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     release::ClusterVersion,
 };
 use ancho_frontend::caller::Caller;
@@ -189,7 +189,7 @@ impl StatementContext {
                 if !cascade {
                     let text =
                         format!("policy {name} of table {table} depends on {what}; drop it first, or write CASCADE");
-                    return Err(Error::invalid(text).refined(Refinement::HasDependents));
+                    return Err(Error::invalid(text).with(Condition::HasDependents));
                 }
                 // Without a restrictive policy, its table shows more rows.
                 let access = self.access(state)?;

@@ -13,7 +13,7 @@ use ancho_control::{
     },
 };
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     identity::{Role, Secret},
     release::ClusterVersion,
 };
@@ -224,7 +224,7 @@ fn dropping(
 fn check_not_in_use(role: &str, request: &RequestContext, done: &str) -> Result<()> {
     if [request.current_user(), request.session_user(), request.principal.name()].contains(&role) {
         let text = format!("role {role} is that of this session, and cannot be {done}");
-        return Err(Error::invalid(text).refined(Refinement::ObjectInUse));
+        return Err(Error::invalid(text).with(Condition::ObjectInUse));
     }
     Ok(())
 }

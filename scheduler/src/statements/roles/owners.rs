@@ -7,7 +7,7 @@ use ancho_control::state::{
     roles::{AccessChange, check_role_name, no_role},
 };
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     identity::{ADMIN, Role},
     sql_text::{Text, Verb, significant},
 };
@@ -253,7 +253,7 @@ fn check_transfer(state: &ClusterState, access: &Access, object: &Owned, owner: 
 impl Object {
     async fn find(&self, engine: &StatementContext, state: &Arc<ClusterState>) -> Result<Owned> {
         let wrong_kind = |name: &TableName, kind: &str| {
-            Error::invalid(format!("{name} is not {kind}")).refined(Refinement::WrongObjectType)
+            Error::invalid(format!("{name} is not {kind}")).with(Condition::WrongObjectType)
         };
         let missing = |object: &Owned| Error::not_found(format!("{object} does not exist"));
         let present = |object: Owned| if state.has_owned(&object) { Ok(object) } else { Err(missing(&object)) };
@@ -273,10 +273,8 @@ impl Object {
             Self::View(name) | Self::MaterializedView(name) => present(Owned::Table(name.clone())),
             Self::Sequence(name) if state.has_relation(name) => Err(wrong_kind(name, "a sequence")),
             Self::Sequence(name) => present(Owned::Sequence(name.clone())),
-            Self::Type(name) => present(Owned::Type(name.clone())).map_err(|e| e.refined(Refinement::UnknownObject)),
-            Self::Schema(name) => {
-                present(Owned::Schema(name.clone())).map_err(|e| e.refined(Refinement::UnknownSchema))
-            }
+            Self::Type(name) => present(Owned::Type(name.clone())).map_err(|e| e.with(Condition::UnknownObject)),
+            Self::Schema(name) => present(Owned::Schema(name.clone())).map_err(|e| e.with(Condition::UnknownSchema)),
             Self::Function(function) => {
                 let found = function.resolve(engine, state, false).boxed().await?;
                 found.map(Owned::Function).ok_or_else(|| Error::internal("a function was found without a signature"))

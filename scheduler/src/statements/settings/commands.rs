@@ -1,7 +1,7 @@
 //! Runs the statements about savepoints, prepared statements and the reset of a session.
 use ancho_control::state::{Command, ObjectChange, TableName};
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     sql_text::Text,
 };
 use ancho_frontend::{
@@ -20,7 +20,7 @@ impl StatementContext {
             (SessionCommand::Release(name), Some(transaction)) => transaction.release(&name),
             // Inside a transaction, `in_turn` runs `ROLLBACK TO`.
             (SessionCommand::Savepoint(_) | SessionCommand::Release(_) | SessionCommand::RollBackTo(_), _) => {
-                Err(Error::invalid("savepoints exist only inside a transaction").refined(Refinement::NoTransaction))
+                Err(Error::invalid("savepoints exist only inside a transaction").with(Condition::NoTransaction))
             }
             (SessionCommand::Prepare(name, statement), _) => {
                 let planned =
@@ -30,8 +30,7 @@ impl StatementContext {
             }
             (SessionCommand::Deallocate(which), _) => self.session()?.deallocate(&which),
             (SessionCommand::DiscardAll, Some(_)) => {
-                Err(Error::invalid("DISCARD ALL cannot run inside a transaction")
-                    .refined(Refinement::ActiveTransaction))
+                Err(Error::invalid("DISCARD ALL cannot run inside a transaction").with(Condition::ActiveTransaction))
             }
             (SessionCommand::DiscardAll, None) => {
                 self.reset_role()?;

@@ -24,7 +24,7 @@ impl StatementContext {
             state.require(ClusterVersion::V4, "taking another role")?;
         }
         let checked = access_of(&wanted, &state).map(drop).map_err(|error| match error.kind {
-            ErrorKind::NotFound => error.refined(Condition::BadArgument),
+            ErrorKind::NotFound => error.with(Condition::BadArgument),
             _ => error,
         });
         if self.is_authenticated() {

@@ -9,7 +9,7 @@ use std::{
 
 use ancho_control::state::Table;
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
     limits::too_large,
 };
@@ -33,7 +33,7 @@ impl Ctid {
             let (block, offset) = (block.trim().parse::<u32>().ok()?, offset.trim().parse::<u16>().ok()?);
             Some(u64::from(block) * OFFSETS + u64::from(offset.checked_sub(1)?))
         };
-        number().map(Self).ok_or_else(|| Error::invalid("a ctid has the form '(0,1)'").refined(Refinement::BadText))
+        number().map(Self).ok_or_else(|| Error::invalid("a ctid has the form '(0,1)'").with(Condition::BadText))
     }
 }
 
@@ -99,7 +99,7 @@ impl Ctids {
 
     /// The key as a row, and whether it is still that of the row which was read.
     pub(crate) fn resolve(&self, ctid: Ctid, table: TableId, now: Revision) -> Result<(RecordBatch, bool)> {
-        let refused = |why: &str| Error::invalid(format!("ctid {ctid} {why}")).refined(Refinement::WRONG_STATE);
+        let refused = |why: &str| Error::invalid(format!("ctid {ctid} {why}")).with(Condition::WrongState);
         let found = self.issued.range(..=ctid.0).next_back().and_then(|(first, (read, keys))| {
             let row = usize::try_from(ctid.0 - first).ok().filter(|row| *row < keys.num_rows())?;
             Some((*read, keys.slice(row, 1)))

@@ -50,13 +50,13 @@ pub(super) fn given_up(error: Error) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use ancho_core::error::Refinement;
+    use ancho_core::error::Condition;
 
     use super::*;
 
     #[test]
     fn a_lack_of_memory_that_ends_a_transaction_causes_no_rerun() {
         let lack = Error::exhausted("no memory");
-        assert_eq!(given_up(lack.clone().refined(Refinement::MemoryContention)), lack);
+        assert_eq!(given_up(lack.clone().with(Condition::MemoryContention)), lack);
     }
 }

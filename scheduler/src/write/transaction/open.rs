@@ -11,7 +11,7 @@ use std::{
 
 use ancho_control::state::{ClusterState, definitions::Definitions};
 use ancho_core::{
-    error::{Error, ErrorKind, Refinement, Result},
+    error::{Condition, Error, ErrorKind, Result},
     release::ClusterVersion,
 };
 use ancho_frontend::{
@@ -226,7 +226,7 @@ impl Transaction {
         let mut inner = self.inner.lock();
         if was && !wanted && !(self.reads.is_empty() && inner.savepoints.is_empty()) {
             let text = "READ WRITE must be set before the transaction reads or has a savepoint";
-            return Err(Error::invalid(text).refined(Refinement::ActiveTransaction));
+            return Err(Error::invalid(text).with(Condition::ActiveTransaction));
         }
         inner.read_only = Some(wanted);
         Ok(())

@@ -7,7 +7,7 @@ use datafusion::{
 };
 
 use super::{
-    Condition, Error, ErrorKind, Refinement, causes, store_kind,
+    Condition, Error, ErrorKind, causes, store_kind,
     texts::{self, DECORRELATED, wording},
     variant::{self, Variant},
 };
@@ -117,7 +117,7 @@ fn of_names(error: &SchemaError, resolved: bool) -> Error {
             };
             let error =
                 Error::invalid(format!("column {name} does not exist here; {advice}")).with(Condition::UnknownColumn);
-            if lacks_table(field, valid_fields) { error.in_postgresql(Refinement::UnknownTable) } else { error }
+            if lacks_table(field, valid_fields) { error.in_postgresql(Condition::UnknownTable) } else { error }
         }
         SchemaError::AmbiguousReference { field } if field.relation.is_some() => {
             let name = field.quoted_flat_name();

@@ -2,13 +2,13 @@
 pub use ancho_types::infinity::{around, cast, formatter, is_infinite, occurs_in, of, parse, signs, text, without};
 use arrow::{array::Array, datatypes::DataType};
 
-use crate::runtime::error::{Error, Refinement, Result};
+use crate::runtime::error::{Condition, Error, Result};
 
 /// Fails if one of the values is infinite.
 pub fn refuse(values: &dyn Array) -> Result<()> {
     if occurs_in(values) {
         let message = "cannot compute this from an infinite date or timestamp; exclude those with isfinite()";
-        return Err(Error::out_of_range(message).refined(Refinement::DateTimeOverflow));
+        return Err(Error::out_of_range(message).with(Condition::DateTimeOverflow));
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use super::{
     infinity::is_infinite,
     instants::{DAY, SECOND, nanoseconds, nearest_steps, tick},
 };
-use crate::runtime::error::{Error, Refinement, Result};
+use crate::runtime::error::{Condition, Error, Result};
 
 const METADATA_KEY: &str = "ancho.precision";
 
@@ -92,7 +92,7 @@ pub fn rounded(values: &ArrayRef, digits: u8) -> Result<ArrayRef> {
             _ if is_infinite(ticks, own) => Ok(ticks),
             Ok(ticks) if !is_time || ticks < DAY / unit => Ok(ticks),
             _ => Err(Error::out_of_range(format!("a time is out of range once it is rounded to {digits} digits"))
-                .refined(Refinement::DateTimeOverflow)),
+                .with(Condition::DateTimeOverflow)),
         }
     };
     let ticks = cast(values, &DataType::Int64)?;

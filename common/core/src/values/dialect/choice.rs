@@ -68,7 +68,7 @@ impl SqlDialect {
     /// An error with the SQLSTATE that it has in this dialect.
     #[must_use]
     pub fn reported(self, error: Error) -> Error {
-        if self.is_postgresql() { error.into_postgresql() } else { error.into_released() }
+        if self.is_postgresql() { error.into_postgresql() } else { error.into_ancho() }
     }
 
     /// The dialect in which a session binds statements.

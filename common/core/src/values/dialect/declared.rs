@@ -6,7 +6,7 @@ use datafusion::logical_expr::sqlparser::ast::{CharacterLength, DataType as SqlT
 
 use super::jsonb::jsonb;
 use crate::{
-    runtime::error::{Condition, Error, Refinement, Result},
+    runtime::error::{Condition, Error, Result},
     values::postgres::{Base, PgType},
 };
 
@@ -115,9 +115,7 @@ impl Declared {
         let Some((end, _)) = length.and_then(|length| text.char_indices().nth(length)) else { return Ok(text.into()) };
         match text[end..].bytes().all(|byte| byte == b' ') {
             true => Ok(Cow::Borrowed(&text[..end])),
-            false => {
-                Err(Error::invalid(format!("a value is too long for type {self}")).refined(Refinement::StringTooLong))
-            }
+            false => Err(Error::invalid(format!("a value is too long for type {self}")).with(Condition::StringTooLong)),
         }
     }
 }

@@ -13,7 +13,7 @@ use super::{
     decode::utf8,
 };
 use crate::{
-    runtime::error::{Condition, Error, Refinement, Result},
+    runtime::error::{Condition, Error, Result},
     values::{
         literals::{Element, elements},
         schema::item_of,
@@ -51,11 +51,11 @@ pub(super) fn decode(decoder: Decoder<'_>, element: PgType, values: &[Value<'_>]
 
 /// The error of a cast, with the SQLSTATE that PostgreSQL has for it.
 pub(super) fn as_bad_text(error: Error) -> Error {
-    if error.condition == Some(Condition::BadCast) { error.refined(Refinement::BadText) } else { error }
+    if error.has_condition(Condition::BadCast) { error.with(Condition::BadText) } else { error }
 }
 
 fn lists(decoder: Decoder<'_>, nodes: Vec<Node<'_>>) -> Result<ArrayRef> {
-    let mismatch = || Error::invalid("the array has the wrong number of dimensions").refined(Refinement::BadText);
+    let mismatch = || Error::invalid("the array has the wrong number of dimensions").with(Condition::BadText);
     let valid: NullBuffer = nodes.iter().map(|node| matches!(node, Node::Array(_))).collect();
     let (mut lengths, mut items) = (Vec::new(), Vec::new());
     for node in nodes {

@@ -21,7 +21,7 @@ use super::{
     binary::{self, BadValue, Decoded, exactly, take},
 };
 use crate::{
-    runtime::error::{Condition, Error, Refinement, Result, beyond_nanoseconds},
+    runtime::error::{Condition, Error, Result, beyond_nanoseconds},
     values::{
         calendar::{
             infinity,
@@ -277,12 +277,12 @@ impl Decoder<'_> {
     fn invalid(self, text: &str) -> Error {
         let has_only_numbers =
             text.contains(['-', ':']) && text.split(['-', ':', ' ', '.']).all(|part| part.parse::<u32>().is_ok());
-        let refinement = match self.pg_type.category() {
-            'D' if has_only_numbers => Refinement::DateTimeOverflow,
-            'D' | 'T' => Refinement::Of(Condition::BadDateTime),
-            _ => Refinement::BadText,
+        let condition = match self.pg_type.category() {
+            'D' if has_only_numbers => Condition::DateTimeOverflow,
+            'D' | 'T' => Condition::BadDateTime,
+            _ => Condition::BadText,
         };
-        Error::invalid(format!("{} is not a valid {}", quoted(text), self.pg_type.sql_name(-1))).refined(refinement)
+        Error::invalid(format!("{} is not a valid {}", quoted(text), self.pg_type.sql_name(-1))).with(condition)
     }
 
     #[cold]
@@ -296,7 +296,7 @@ impl Decoder<'_> {
             BadValue::Unrepresentable(what) => self.out_of_range(what),
             BadValue::Malformed => {
                 Error::invalid(format!("the bytes are not the binary form of {}", self.pg_type.sql_name(-1)))
-                    .refined(Refinement::BadBinary)
+                    .with(Condition::BadBinary)
             }
         }
     }
@@ -342,7 +342,7 @@ fn all_utf8(values: &[Value<'_>]) -> Result<StringArray> {
 }
 
 fn bad_encoding() -> Error {
-    Error::invalid("the text is not UTF-8, or has a zero byte").refined(Refinement::BadEncoding)
+    Error::invalid("the text is not UTF-8, or has a zero byte").with(Condition::BadEncoding)
 }
 
 /// Nanoseconds as ticks of `step`. PostgreSQL rounds the fraction to microseconds as a double, and then rounds ties

@@ -15,7 +15,7 @@ pub use self::{
     setting::Setting,
     types::{Base, PgType},
 };
-use crate::runtime::error::{Condition, Error, Refinement, Result};
+use crate::runtime::error::{Condition, Error, Result};
 
 /// The form in which a value travels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Format {
             [code] => Ok(vec![of(code)?; count]),
             _ if codes.len() == count => codes.iter().map(of).collect(),
             _ => Err(Error::invalid(format!("{} format codes were sent for {count} values", codes.len()))
-                .refined(Refinement::ProtocolViolation)),
+                .with(Condition::ProtocolViolation)),
         }
     }
 

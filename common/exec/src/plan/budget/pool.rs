@@ -9,7 +9,7 @@ use std::{
 
 use ancho_core::{
     compute::account::Account,
-    error::{Error, Refinement},
+    error::{Condition, Error},
 };
 use datafusion::{
     error::{DataFusionError, Result},
@@ -227,9 +227,7 @@ fn refused(
     let name = reservation.consumer().name();
     let message = format!("{name} needs {} more memory: {limit}", size(bytes));
     if is_query && view.is_contended(bytes) {
-        return Error::exhausted(format!("resources exhausted: {message}"))
-            .refined(Refinement::MemoryContention)
-            .into();
+        return Error::exhausted(format!("resources exhausted: {message}")).with(Condition::MemoryContention).into();
     }
     DataFusionError::ResourcesExhausted(message)
 }
@@ -379,7 +377,7 @@ mod tests {
         let is_contended = |bytes| {
             let error = first.try_grow(bytes).unwrap_err();
             assert!(matches!(error, DataFusionError::ResourcesExhausted(_)), "{error}");
-            Error::from(error).has_condition(Refinement::MemoryContention)
+            Error::from(error).has_condition(Condition::MemoryContention)
         };
         first.try_grow(150 * MIB).unwrap();
         second.try_grow(100 * MIB).unwrap();

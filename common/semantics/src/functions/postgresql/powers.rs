@@ -3,7 +3,7 @@ use std::f64::consts::LOG10_E;
 
 use ancho_core::{
     dialect::NUMERIC_SCALE,
-    error::{Error, Refinement},
+    error::{Condition, Error},
 };
 use arrow::datatypes::i256;
 use datafusion::error::Result;
@@ -19,21 +19,21 @@ const MAX_EXPONENT: f64 = 130.0;
 /// Powers up to this one are multiplied out.
 const MAX_EXACT: f64 = 64.0;
 
-fn require(holds: bool, message: &str, state: Refinement) -> Result<()> {
-    if holds { Ok(()) } else { Err(Error::invalid(message).refined(state).into()) }
+fn require(holds: bool, message: &str, state: Condition) -> Result<()> {
+    if holds { Ok(()) } else { Err(Error::invalid(message).with(state).into()) }
 }
 
 pub(super) fn positive(x: f64) -> Result<f64> {
-    require(x > 0.0 || x.is_nan(), "only a positive number has a logarithm", Refinement::BadLogarithm).map(|()| x)
+    require(x > 0.0 || x.is_nan(), "only a positive number has a logarithm", Condition::BadLogarithm).map(|()| x)
 }
 
 pub(super) fn not_negative(x: f64) -> Result<f64> {
-    require(x >= 0.0 || x.is_nan(), "a negative number has no square root", Refinement::BadPower).map(|()| x)
+    require(x >= 0.0 || x.is_nan(), "a negative number has no square root", Condition::BadPower).map(|()| x)
 }
 
 pub(super) fn check_power(base: f64, exponent: f64, is_whole: bool) -> Result<()> {
     let is_undefined = (base == 0.0 && exponent < 0.0) || (base < 0.0 && !is_whole);
-    require(!is_undefined, "zero has no negative power, and a negative number no fractional one", Refinement::BadPower)
+    require(!is_undefined, "zero has no negative power, and a negative number no fractional one", Condition::BadPower)
 }
 
 fn big(x: Number) -> BigInt {

@@ -252,7 +252,7 @@ impl<'a> Rows<'a> {
         let Err(error) = self.execute(Action::Convert, rows).await? else { return Ok(false) };
         self.writer.run("ROLLBACK TO part").await?;
         // Stored rows need not meet the check of a domain.
-        Ok(error.condition != Some(Condition::CheckViolation))
+        Ok(!error.has_condition(Condition::CheckViolation))
     }
 
     fn reject(&mut self, rows: &[usize], error: &Error) {
@@ -279,7 +279,7 @@ fn singly(rows: &[usize]) -> Vec<Vec<usize>> {
 }
 
 fn is_duplicate(error: &Error) -> bool {
-    error.condition == Some(Condition::DuplicateKey)
+    error.has_condition(Condition::DuplicateKey)
 }
 
 fn cycle_error(index: &UniqueIndex) -> Error {

@@ -2,7 +2,7 @@
 use std::borrow::Cow;
 
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     postgres::{Value, binary::take},
 };
 use memchr::{memchr2, memchr3};
@@ -13,7 +13,7 @@ pub(super) const SIGNATURE: &[u8; 11] = b"PGCOPY\n\xff\r\n\0";
 
 #[cold]
 pub(super) fn malformed(message: impl Into<String>) -> Error {
-    Error::invalid(message).refined(Refinement::BadCopyData)
+    Error::invalid(message).with(Condition::BadCopyData)
 }
 
 /// The search for the end of a line, which goes on when more data has come.

@@ -6,7 +6,7 @@ mod text;
 use std::{borrow::Cow, sync::Arc};
 
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     postgres::{Base, Decoder, Format, PgType},
 };
 use arrow::{
@@ -114,7 +114,7 @@ impl Parameters {
     ) -> Result<StatementHandle> {
         if values.len() != self.types.len() {
             let message = format!("the statement has {} parameters, {} were bound", self.types.len(), values.len());
-            return Err(Error::invalid(message).refined(Refinement::ProtocolViolation));
+            return Err(Error::invalid(message).with(Condition::ProtocolViolation));
         }
         let formats = Format::of_codes(codes, values.len())?;
         let zone = statements.context().settings.time_zone.as_deref();

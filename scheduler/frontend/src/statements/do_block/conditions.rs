@@ -1,5 +1,5 @@
 //! The names by which `EXCEPTION WHEN` knows SQLSTATEs.
-use ancho_core::error::{Error, Refinement, Result};
+use ancho_core::error::{Condition, Error, Result};
 
 const NAMES: &[(&str, &str)] = &[
     // A prefix of every SQLSTATE.
@@ -49,6 +49,6 @@ const NAMES: &[(&str, &str)] = &[
 
 pub(super) fn sqlstate(name: &str) -> Result<&'static str> {
     NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, state)| *state).ok_or_else(|| {
-        Error::invalid(format!("unknown condition {name}; write SQLSTATE 'code'")).refined(Refinement::UnknownObject)
+        Error::invalid(format!("unknown condition {name}; write SQLSTATE 'code'")).with(Condition::UnknownObject)
     })
 }

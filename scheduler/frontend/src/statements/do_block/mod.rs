@@ -8,7 +8,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Condition, Error, ErrorKind, Refinement, Result},
+    error::{Condition, Error, ErrorKind, Result},
     sql_text::{self, Verb},
 };
 use arrow::{array::Array, util::display::array_value_to_string};
@@ -109,9 +109,7 @@ impl<'a> Run<'a> {
                         Some("true" | "t" | "1") => return self.steps(steps).await,
                         Some("false" | "f" | "0") | None => {}
                         Some(_) => {
-                            return Err(
-                                Error::invalid("the condition of IF is no boolean").refined(Refinement::BadText)
-                            );
+                            return Err(Error::invalid("the condition of IF is no boolean").with(Condition::BadText));
                         }
                     }
                 }
@@ -144,7 +142,7 @@ impl<'a> Run<'a> {
             Level::Log => {}
             Level::Notice => notices.add(text),
             Level::Warning => notices.warn(text),
-            Level::Exception => return Err(Error::invalid(text).refined(Refinement::Raised)),
+            Level::Exception => return Err(Error::invalid(text).with(Condition::Raised)),
         }
         Ok(())
     }

@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, sync::LazyLock};
 
 use ancho_control::state::TEMPORARY_SCHEMA;
 use ancho_core::{
-    error::{Condition, Error, Refinement, Result},
+    error::{Condition, Error, Result},
     postgres::{Base, PgType},
 };
 use datafusion::common::TableReference;
@@ -81,9 +81,9 @@ pub(super) fn resolve(catalog: &Catalog, class: Class, value: &Value) -> Result<
         let missing = |what: &str| format!("{what} {} does not exist", name.chars().take(200).collect::<String>());
         match class {
             Class::Relation => Error::not_found(missing("relation")),
-            Class::Schema => Error::not_found(missing("schema")).in_postgresql(Refinement::UnknownSchema),
-            Class::Type => Error::invalid(missing("type")).with(Condition::UnknownType),
-            Class::Role => Error::invalid(missing("role")).with(Condition::UnknownType),
+            Class::Schema => Error::not_found(missing("schema")).in_postgresql(Condition::UnknownSchema),
+            Class::Type => Error::invalid(missing("type")).with(Condition::UnknownObject),
+            Class::Role => Error::invalid(missing("role")).with(Condition::UnknownObject),
             Class::Function => Error::invalid(missing("function")).with(Condition::UnknownFunction),
         }
     })

@@ -3,7 +3,7 @@ use std::{sync::Arc, time::Instant};
 
 use ancho_control::state::definitions::Displaced;
 use ancho_core::{
-    error::{Error, Refinement, Result},
+    error::{Condition, Error, Result},
     limits::too_large,
 };
 
@@ -31,9 +31,8 @@ impl Inner {
     /// A name means its newest savepoint.
     fn savepoint(&self, name: &str) -> Result<usize> {
         let found = self.savepoints.iter().rposition(|savepoint| savepoint.name == name);
-        found.ok_or_else(|| {
-            Error::invalid(format!("savepoint {name} does not exist")).refined(Refinement::UnknownSavepoint)
-        })
+        found
+            .ok_or_else(|| Error::invalid(format!("savepoint {name} does not exist")).with(Condition::UnknownSavepoint))
     }
 
     fn keep_savepoints(&mut self, count: usize) {

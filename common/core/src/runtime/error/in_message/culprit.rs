@@ -37,7 +37,7 @@ impl Error {
         let is_in_text = match self.kind {
             ErrorKind::Invalid | ErrorKind::Unsupported | ErrorKind::OutOfRange => true,
             // A missing table has no condition. It must read like one that authorization hides.
-            ErrorKind::NotFound | ErrorKind::AlreadyExists => self.condition.is_some(),
+            ErrorKind::NotFound | ErrorKind::AlreadyExists => self.condition.or(self.postgresql).is_some(),
             _ => false,
         };
         if is_in_text && !self.has_position() {
@@ -76,8 +76,8 @@ impl Error {
             (Some(Condition::UnknownColumn), _) => ("column ", " does not exist here"),
             (Some(Condition::AmbiguousColumn), _) => ("column ", " is ambiguous"),
             (Some(Condition::UnknownFunction), _) => ("function ", " does not exist"),
-            (Some(Condition::UnknownType), _) => ("type ", " does not exist"),
-            (None, ErrorKind::NotFound) => ("table ", " does not exist"),
+            (Some(Condition::UnknownObject), _) => ("type ", " does not exist"),
+            (None, ErrorKind::NotFound) if self.postgresql.is_none() => ("table ", " does not exist"),
             _ => return None,
         };
         Some(self.message.strip_prefix(start)?.split_once(end)?.0)

@@ -1,5 +1,5 @@
 //! Strings that cannot be cast. Executors send these errors with the SQLSTATE of the dialect `ancho`.
-use crate::runtime::error::{Condition, Error, Refinement};
+use crate::runtime::error::{Condition, Error};
 
 const UNREADABLE: &str = "' cannot be read as ";
 
@@ -11,13 +11,13 @@ pub(in crate::runtime::error) fn unreadable(text: &str, to: &str) -> Error {
 }
 
 /// PostgreSQL's SQLSTATE, if the string has the form of its type but is out of range.
-pub(in crate::runtime::error) fn refinement(error: &Error) -> Option<Refinement> {
+pub(in crate::runtime::error) fn condition(error: &Error) -> Option<Condition> {
     let (text, to) = error.message.strip_prefix('\'')?.rsplit_once(UNREADABLE)?;
     match error.condition? {
         Condition::BadCast if to.starts_with("Int") && text.parse::<i128>().is_ok() => {
-            Some(Refinement::NumberOutOfRange)
+            Some(Condition::NumberOutOfRange)
         }
-        Condition::BadDateTime if has_only_fields(text) => Some(Refinement::DateTimeOverflow),
+        Condition::BadDateTime if has_only_fields(text) => Some(Condition::DateTimeOverflow),
         _ => None,
     }
 }

@@ -1,8 +1,6 @@
 //! Rewords library messages for whoever sent the statement. Where a meaning depends on more than the start of a
 //! message, it is read from the fixed end; searching inside only changes the wording.
-use crate::runtime::error::{
-    Condition, DECIMAL_ADVICE, Error, Refinement, beyond_nanoseconds, in_message::values, is_misspelling,
-};
+use crate::runtime::error::{Condition, DECIMAL_ADVICE, Error, beyond_nanoseconds, in_message::values, is_misspelling};
 
 /// Functions, each with its names in other systems.
 const EQUIVALENTS: [(&str, &[&str]); 8] = [
@@ -191,12 +189,9 @@ pub(super) fn no_arguments(message: &str) -> Error {
 
 pub(super) fn unknown_type(message: &str) -> Error {
     let name = one_line(message.trim_start_matches("Unsupported SQL type "));
-    let error = Error::invalid(format!("type {name} does not exist, or is not supported")).with(Condition::UnknownType);
-    if name.split(['(', ' ']).next() == Some("INTERVAL") {
-        error.in_postgresql(Refinement::NotSupported)
-    } else {
-        error
-    }
+    let error =
+        Error::invalid(format!("type {name} does not exist, or is not supported")).with(Condition::UnknownObject);
+    if name.split(['(', ' ']).next() == Some("INTERVAL") { error.in_postgresql(Condition::NotSupported) } else { error }
 }
 
 pub(super) fn substring_without_position(_: &str) -> Error {
