@@ -43,10 +43,10 @@ pub mod error;
 pub mod executor;
 pub mod host;
 pub mod identity;
-pub mod ingest;
+mod ingest;
 pub mod options;
 pub mod session;
-pub mod worker;
+mod worker;
 
 mod cluster;
 mod disk;

@@ -36,7 +36,7 @@ mod remote;
 mod repair;
 mod runs;
 pub mod source;
-pub mod staged;
+pub(crate) mod staged;
 
 pub use crate::manifest::partition::{ManifestFile, PartitionManifest};
 pub use crate::manifest::run::ManifestRun;

@@ -10,7 +10,7 @@
 //!
 //! * [`service`] – what an owner gives
 //! * [`copies`] – the target's work, round after round; defined in `fetch`, since the host depends on it
-pub mod service;
+pub(crate) mod service;
 
 pub use self::service::TransferService;
 pub use crate::fetch::{Copies, CopyReport, CopyWanted, copies};

@@ -4,7 +4,7 @@
 //! * `hot` – what a copy reads before it takes over
 //! * `peer` – the client of another executor's transfer service, and the rate limit
 //! * `shelf` – the directories of copies
-pub mod copies;
+pub(crate) mod copies;
 mod hot;
 mod peer;
 mod shelf;

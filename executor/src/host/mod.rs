@@ -36,7 +36,7 @@
 mod adopt;
 mod aggregates;
 pub mod assigned;
-pub mod assignment;
+pub(crate) mod assignment;
 mod change_scan;
 mod cold;
 mod columns;

@@ -21,7 +21,7 @@
 pub mod auth;
 pub mod binding;
 mod block;
-pub mod cache_control;
+mod cache_control;
 pub mod caller;
 pub mod connection;
 mod console;

@@ -28,13 +28,13 @@ pub mod lookup;
 pub mod optimizer;
 pub mod options;
 pub mod reads;
-pub mod recursion;
+mod recursion;
 pub mod refusal;
 pub mod reuse;
 mod scans;
 pub mod session;
 pub mod statistics;
-pub mod subqueries;
+mod subqueries;
 #[cfg(test)]
 mod tests;
 mod uuid_values;

@@ -12,7 +12,7 @@
 //! * [`limits`] – bounds on a statement's size, depth and planning time
 pub mod ast;
 mod bind;
-pub mod decorrelate;
+mod decorrelate;
 pub mod dialect;
 pub mod limits;
 pub mod logical;

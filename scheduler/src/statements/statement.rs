@@ -42,7 +42,7 @@ use super::{
     workload_classes as classes,
 };
 
-/// A statement, sorted by what runs it. It may grow: released programs see the enum in `compat`.
+/// A statement, sorted by what runs it.
 #[derive(Debug, Clone)]
 pub enum Statement {
     /// Yields rows.

@@ -41,7 +41,7 @@ pub mod calls;
 pub mod change_scan;
 pub mod changes;
 pub mod channels;
-pub mod codec;
+pub(crate) mod codec;
 #[cfg(test)]
 mod deep_plans;
 mod default_options;
@@ -64,7 +64,7 @@ pub mod pacing;
 mod packed_row_ids;
 pub mod parameters;
 pub mod profile;
-pub mod reports;
+pub(crate) mod reports;
 mod round_robin;
 pub mod router;
 pub mod row_changes;

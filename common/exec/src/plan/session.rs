@@ -119,18 +119,6 @@ fn check_plan_key(headers: &HeaderMap) -> Result<()> {
 /// dataset wrote them so; each process puts in its own values.
 const S3_HEADER: &str = "x-ancho-s3";
 
-/// How a dataset's buckets are reached, for the tasks of a plan.
-///
-/// # Errors
-/// An option has a value that is not printable ASCII.
-pub fn s3_header(options: &S3Options) -> Result<HeaderMap> {
-    let text = serde_json::to_string(options).map_err(|e| Error::internal(e.to_string()))?;
-    let mut value = HeaderValue::from_str(&text)
-        .map_err(|_| Error::invalid("an S3 option has a value that is not printable ASCII"))?;
-    value.set_sensitive(true);
-    Ok(HeaderMap::from_iter([(HeaderName::from_static(S3_HEADER), value)]))
-}
-
 /// The same memory and spill space, with buckets reached as a dataset says.
 ///
 /// # Errors

@@ -142,12 +142,6 @@ impl PartitionWriteExec {
         Ok(Self { input, target, checks, order: None, properties, metrics: ExecutionPlanMetricsSet::new() })
     }
 
-    /// The same, which takes its rows as one stream in the order that its input has now, if it has any.
-    #[must_use]
-    pub fn keeping_order(self) -> Self {
-        Self { order: self.input.output_ordering().cloned(), ..self }
-    }
-
     /// What is written.
     #[must_use]
     pub fn target(&self) -> &Arc<WriteTarget> {

@@ -23,7 +23,7 @@
 //! * [`floats`] makes a decimal a double where it meets one.
 //! * [`year_bounds`] keeps comparisons of years right beyond a type's range.
 pub mod average;
-pub mod case;
+pub(crate) mod case;
 mod checked_groups;
 mod checked_total;
 mod comparisons;

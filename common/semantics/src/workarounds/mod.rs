@@ -10,7 +10,7 @@ pub mod casts;
 pub mod correlated;
 pub mod float_precision;
 pub mod functions;
-pub mod group_by;
+pub(crate) mod group_by;
 pub mod logical;
 pub mod operators;
 pub mod options;

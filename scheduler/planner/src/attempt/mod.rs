@@ -1,7 +1,7 @@
 //! One try at planning and running a query, on one view of the cluster.
 mod analyzed;
 mod datasets;
-pub mod divisible;
+pub(crate) mod divisible;
 mod fitted_session;
 mod generic;
 mod recursive;

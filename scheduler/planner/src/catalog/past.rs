@@ -71,11 +71,6 @@ impl PastTables {
         Self { opener, state, refusal: OnceLock::new(), wanted: Mutex::default(), found: Mutex::default() }
     }
 
-    /// Has a session read from the store also those former versions that executors should still have.
-    pub fn prefer(session: &SessionState) {
-        Self::prefer_after(session, Refusal { is_final: false, newest: None });
-    }
-
     /// Like [`Self::prefer`], with what the owners' refusals have shown.
     pub fn prefer_after(session: &SessionState, refusal: Refusal) {
         if let Some(tables) = session.config().get_extension::<Self>() {

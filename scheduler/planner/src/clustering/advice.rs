@@ -27,12 +27,6 @@ pub struct Advice {
     pub note: String,
 }
 
-/// See the module.
-#[must_use]
-pub fn advise(table: &Table, counts: &TableCounts) -> Advice {
-    advise_after(table, counts, &[])
-}
-
 /// The same, given the orders that the partitions of all tables took on automatically.
 pub(crate) fn advise_after(table: &Table, counts: &TableCounts, reorders: &[Reorder]) -> Advice {
     let filtered = counts.columns.iter().filter(|(name, _)| can_cluster_by(table, name));

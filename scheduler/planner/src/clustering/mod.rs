@@ -3,7 +3,7 @@
 //! * `filters` – which columns a scan restricts to a small part of their values
 //! * [`counts`] – how often that happened on this scheduler, in bounded memory
 //! * [`advice`] – the columns to cluster by, and the statement that does it
-pub mod advice;
+pub(crate) mod advice;
 pub mod counts;
 mod filters;
 

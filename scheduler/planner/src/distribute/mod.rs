@@ -5,12 +5,12 @@
 pub(crate) mod compute_group;
 mod demand;
 mod detector;
-pub mod gather;
+pub(crate) mod gather;
 pub mod guard;
-pub mod handlers;
+pub(crate) mod handlers;
 mod health;
 pub mod partitioners;
 mod probes;
-pub mod slots;
+pub(crate) mod slots;
 pub mod suspects;
 pub mod topology;

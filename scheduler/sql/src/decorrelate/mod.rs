@@ -2,12 +2,12 @@
 //!
 //! [`dependent_join`] is the general method. The others handle common forms more cheaply.
 mod correlation;
-pub mod dependent_join;
-pub mod exists_in;
-pub mod grouped_subqueries;
+pub(crate) mod dependent_join;
+pub(crate) mod exists_in;
+pub(crate) mod grouped_subqueries;
 pub mod limits;
-pub mod on_subqueries;
+pub(crate) mod on_subqueries;
 pub(crate) mod quantifiers;
-pub mod single_row;
-pub mod sort_subqueries;
-pub mod values;
+pub(crate) mod single_row;
+pub(crate) mod sort_subqueries;
+pub(crate) mod values;

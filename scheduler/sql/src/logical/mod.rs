@@ -2,9 +2,9 @@
 pub(crate) mod asof_join;
 pub mod client_types;
 pub(crate) mod equal_sets;
-pub mod intervals;
+pub(crate) mod intervals;
 pub mod parameters;
 pub mod result_types;
 pub mod set_ops;
 pub mod text_types;
-pub mod unsupported;
+pub(crate) mod unsupported;

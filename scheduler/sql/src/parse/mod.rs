@@ -10,7 +10,7 @@ mod definitions;
 pub(crate) mod frame_exclusion;
 pub mod identity;
 pub mod like;
-pub mod precedence;
+pub(crate) mod precedence;
 mod qualified_operators;
 mod quantified_values;
 pub(crate) mod query_forms;

@@ -8,7 +8,7 @@ pub(crate) mod buckets;
 mod enumerate;
 mod graph;
 pub(crate) mod infallible;
-pub mod join_order;
+pub(crate) mod join_order;
 pub(crate) mod join_plan;
 mod key_ranges;
 mod region;
