@@ -3,12 +3,9 @@ use std::time::Duration;
 
 use ancho_control::{
     placement::{PlacementPolicy, departures},
-    raft::{
-        RaftNode,
-        submit::{propose, propose_any},
-    },
+    raft::{RaftNode, submit::propose},
     sessions::absence::Absence,
-    state::{AddedCommand, AnyCommand, DepartureChange},
+    state::{Command, DepartureChange},
 };
 use ancho_core::{
     duty::Wakeups,
@@ -99,5 +96,5 @@ pub(crate) async fn run(node: RaftNode, mut restarts: Absence) {
 }
 
 async fn change(node: &RaftNode, change: DepartureChange) -> Result<()> {
-    propose_any(node, AnyCommand::Added(AddedCommand::Departures(change))).await.map(drop)
+    propose(node, Command::Departures(change)).await.map(drop)
 }

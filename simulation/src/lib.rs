@@ -8,7 +8,7 @@
 //!
 //! | of the product | in the simulation |
 //! |---|---|
-//! | `ClusterState::apply_any`, its stored form, `violations`, the memory of requests | applied by each scheduler from its own log |
+//! | `ClusterState::apply`, its stored form, `violations`, the memory of requests | applied by each scheduler from its own log |
 //! | `placement::{plan, stamp, moves, replicas, failover, departures}`, `sessions::absence` | the leader, before it writes |
 //! | `commit` | any scheduler, from a prepared write to its end |
 //! | `sessions::moving` | the leader, who carries moves on |

@@ -1,5 +1,4 @@
 //! Knows everything that happened, and says when something must not have. The README lists the checks.
-mod added;
 pub(crate) mod commits;
 mod snapshots;
 
@@ -9,8 +8,7 @@ use std::{
 };
 
 use ancho_control::state::{
-    AddedCommand, AnyCommand, ClusterState, Command, CommittedPart, Liveness, Outcome, Partition, Request, Response,
-    TableName, violations,
+    ClusterState, Command, CommittedPart, Liveness, Outcome, Partition, Request, Response, TableName, violations,
 };
 use ancho_core::{
     ids::{ExecutorId, PartitionId, RequestId, TableId, WriteId},
@@ -90,7 +88,6 @@ pub struct Oracle {
     pub counts: Counts,
     /// The first thing that must not be.
     pub broken: Option<String>,
-    pub(crate) added: added::Added,
     index: u64,
     entries: BTreeMap<u64, (u64, Option<RequestId>)>,
     /// Requests that have been applied.
@@ -225,7 +222,6 @@ impl Oracle {
                 self.fail("ONCE", format!("request {} is applied again by entry {index}", request.id));
             }
             if let Some(lines) = &mut self.untraced {
-                let (request, response) = (self.added.unpack(request), self.added.unpack_response(response));
                 lines.push(format!("entry {index}: {:?} => {:?}", request.command, response.outcome));
             }
             self.command(&before, request, response, (disks, store), time);
@@ -314,8 +310,7 @@ impl Oracle {
             if partition.version > 0 {
                 self.failed_over(partition, store);
             }
-            let is_give_back =
-                matches!(self.added.unpack(request).command, AnyCommand::Added(AddedCommand::Departures(_)));
+            let is_give_back = matches!(request.command, Command::Departures(_));
             if (is_give_back || matches!(request.command, Command::StartMoves { .. })) && partition.version == 0 {
                 // Whatever is read or staged there under the former epoch is nothing, and never committed.
                 continue;

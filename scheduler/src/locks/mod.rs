@@ -13,9 +13,9 @@ use std::{
 };
 
 use ancho_control::{
-    raft::{RaftNode, submit::propose_any},
+    raft::{RaftNode, submit},
     state::{
-        AddedCommand, AddedOutcome, AnyOutcome, ClusterState,
+        ClusterState, Command, Outcome,
         locks::{Lock, LockChange, LockMode, LockOutcome, LockRequest, LockTarget, MAX_LOCKS},
     },
 };
@@ -103,8 +103,8 @@ pub(crate) fn timed_out(limit: Duration) -> Error {
         .with(Condition::LockNotAvailable)
 }
 
-pub(crate) async fn propose(node: &RaftNode, change: LockChange) -> Result<AnyOutcome> {
-    propose_any(node, AddedCommand::Locks(change).into()).await
+pub(crate) async fn propose(node: &RaftNode, change: LockChange) -> Result<Outcome> {
+    submit::propose(node, Command::Locks(change)).await
 }
 
 impl Locks {
@@ -134,13 +134,13 @@ impl Locks {
         let grant = Arc::new(Grant { id, session: session.clone(), wanted, locks: Arc::downgrade(self) });
         let (sent, waits) = (Instant::now(), matches!(wait, Wait::For(_)));
         let revision = match propose(&self.node, LockChange::Acquire { request, waits }).await? {
-            AnyOutcome::Added(AddedOutcome::Lock(LockOutcome::Listed { revision })) => revision,
-            AnyOutcome::Added(AddedOutcome::Lock(LockOutcome::Busy)) => return Ok(None),
-            AnyOutcome::Added(AddedOutcome::Lock(LockOutcome::Deadlock)) => {
+            Outcome::Lock(LockOutcome::Listed { revision }) => revision,
+            Outcome::Lock(LockOutcome::Busy) => return Ok(None),
+            Outcome::Lock(LockOutcome::Deadlock) => {
                 let text = "deadlock detected: this session would wait for one that waits for it";
                 return Err(Error::conflict(text).with(Condition::Deadlock));
             }
-            AnyOutcome::Added(AddedOutcome::Lock(LockOutcome::Full)) => {
+            Outcome::Lock(LockOutcome::Full) => {
                 return Err(too_large(format!("the sessions of a cluster may hold {MAX_LOCKS} locks; release some")));
             }
             other => return Err(Error::internal(format!("a request for a lock was answered with {other:?}"))),

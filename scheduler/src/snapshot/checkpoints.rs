@@ -10,8 +10,8 @@ use std::{
 };
 
 use ancho_control::{
-    raft::{RaftNode, submit::propose_any},
-    state::{AddedCommand, Checkpoint, ClusterState, JournalEntry, NewCheckpoint},
+    raft::{RaftNode, submit::propose},
+    state::{Checkpoint, ClusterState, Command, JournalEntry, NewCheckpoint},
 };
 use ancho_core::{
     duty::fail_on_panic,
@@ -135,8 +135,8 @@ async fn checkpoint(node: RaftNode, channels: Channels, (url, id): Place, due: V
         }
     }
     if !checkpoints.is_empty() {
-        let command = AddedCommand::RecordCheckpoints { table: id, location: Box::new(location), checkpoints };
-        propose_any(&node, command.into()).await?;
+        let command = Command::RecordCheckpoints { table: id, location: Box::new(location), checkpoints };
+        propose(&node, command).await?;
     }
     Ok(())
 }

@@ -6,12 +6,9 @@ use std::{
 };
 
 use ancho_control::{
-    raft::{
-        RaftNode,
-        submit::{propose, propose_any},
-    },
+    raft::{RaftNode, submit::propose},
     state::{
-        AddedCommand, ClusterState, Command, Partition, PublishedSnapshot, SnapshotPart, Table, TableName,
+        ClusterState, Command, Partition, PublishedSnapshot, SnapshotPart, Table, TableName,
         locations::location_of,
         lookup::{existing, still_loading},
     },
@@ -323,7 +320,7 @@ impl Publisher {
             }
         }
         if !snapshots.is_empty() && state.cluster_version() >= ClusterVersion::V4 {
-            propose_any(&self.node, AddedCommand::ExpireSnapshots { table, snapshots }.into()).await?;
+            propose(&self.node, Command::ExpireSnapshots { table, snapshots }).await?;
         }
         Ok(())
     }

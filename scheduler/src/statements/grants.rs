@@ -214,7 +214,7 @@ impl GrantStatement {
         };
         for command in commands {
             if engine.transaction().is_some() {
-                engine.defer(Step::Apply(Box::new(command.into()))).await?;
+                engine.defer(Step::Apply(Box::new(command))).await?;
             } else {
                 propose(engine.node(), command).await?;
             }

@@ -122,7 +122,7 @@ impl StatementContext {
                 _ if may_run_at_once(transaction, &command, has_drafts) => return Ok(Some(command)),
                 _ if has_drafts => {
                     let (table, _) = alteration(&command).ok_or_else(not_undoable)?;
-                    return self.defer(Step::Alter { table, command: Box::new(command.into()) }).await.map(|()| None);
+                    return self.defer(Step::Alter { table, command: Box::new(command) }).await.map(|()| None);
                 }
                 // Defaults and indexes concern no stored row.
                 Command::AlterConstraints(change) if change.column.is_none() => {
@@ -137,7 +137,7 @@ impl StatementContext {
                 Some((user, name)) => Command::Owned { user, name, command: Box::new(command) },
                 None => command,
             };
-            self.defer(Step::Apply(Box::new(command.into()))).await.map(|()| None)
+            self.defer(Step::Apply(Box::new(command))).await.map(|()| None)
         })
     }
 

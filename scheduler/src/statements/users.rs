@@ -169,7 +169,7 @@ impl UserStatement {
         };
         if engine.transaction().is_some() {
             state.require(ClusterVersion::V4, &format!("{} in a transaction", self.name()))?;
-            return Box::pin(engine.defer(Step::Apply(Box::new(Command::Users(change).into())))).await.map(|()| 0);
+            return Box::pin(engine.defer(Step::Apply(Box::new(Command::Users(change))))).await.map(|()| 0);
         }
         Box::pin(propose(engine.node(), Command::Users(change))).await?;
         Ok(0)

@@ -1,8 +1,8 @@
 //! The statements about workload classes.
 use ancho_control::{
-    raft::submit::propose_any,
+    raft::submit::propose,
     state::{
-        AddedCommand,
+        Command,
         workload_classes::{ClassChange, ClassOption},
     },
 };
@@ -138,7 +138,7 @@ impl StatementContext {
     pub(super) fn change_classes(&self, change: ClassChange) -> BoxFuture<'_, Result<u64>> {
         Box::pin(self.at_once(NAME, move |engine: Self| async move {
             Box::pin(engine.node().linearizable()).await?.require(ClusterVersion::V4, NAME)?;
-            propose_any(engine.node(), AddedCommand::WorkloadClasses(change).into()).await?;
+            propose(engine.node(), Command::WorkloadClasses(change)).await?;
             Ok(0)
         }))
     }

@@ -2,10 +2,9 @@
 use std::sync::Arc;
 
 use ancho_control::{
-    raft::submit::propose_any,
+    raft::submit::propose,
     state::{
-        AddedCommand, AnyCommand, AnyOutcome, ClusterState, Command, CounterAction, CounterChange, CounterKey, Draw,
-        FoundSequence, Outcome, Sequence, Table,
+        ClusterState, Command, CounterAction, CounterChange, CounterKey, Draw, FoundSequence, Outcome, Sequence, Table,
     },
 };
 use ancho_core::error::{Condition, Error, ErrorKind, Result};
@@ -59,9 +58,9 @@ impl Writer {
             }
             loop {
                 let command = self.draw_command((&newest, view), sequence, (count, past), purpose).await?;
-                let is_of_table = command.as_released().is_some();
-                match propose_any(&self.node, command).await {
-                    Ok(AnyOutcome::Released(Outcome::Drawn { first })) => return Ok(Some(first)),
+                let is_of_table = matches!(command, Command::Draw(_));
+                match propose(&self.node, command).await {
+                    Ok(Outcome::Drawn { first }) => return Ok(Some(first)),
                     Ok(_) => return Ok(None),
                     Err(error) if error.kind == ErrorKind::Conflict && !is_of_table && retries < RETRIES => {
                         retries += 1
@@ -79,7 +78,7 @@ impl Writer {
         sequence: &FoundSequence,
         (count, mut past): (u32, Option<i64>),
         purpose: Purpose<'_>,
-    ) -> Result<AnyCommand> {
+    ) -> Result<Command> {
         let position = newest.sequence_position(&sequence.counter);
         let is_uncommitted = position.is_none() && view.sequence_position(&sequence.counter).is_some();
         let needs_stored = count > 0 || sequence.stored.is_none();
@@ -93,10 +92,10 @@ impl Writer {
         }
         if let (CounterKey::Column(_, column), Purpose::Rows(table)) = (&sequence.counter, purpose) {
             let (column, schema_version) = (column.clone(), table.schema_version);
-            return Ok(Command::Draw(Draw { table: table.id, schema_version, column, count, past, verifies }).into());
+            return Ok(Command::Draw(Draw { table: table.id, schema_version, column, count, past, verifies }));
         }
         let action = CounterAction::Draw { count, past, verifies, reserves: matches!(purpose, Purpose::Client) };
-        Ok(AddedCommand::Counter(Box::new(CounterChange::of(sequence, is_uncommitted, action))).into())
+        Ok(Command::Counter(Box::new(CounterChange::of(sequence, is_uncommitted, action))))
     }
 
     /// Of the committed values in the columns that a sequence numbers, the one that it reaches last.

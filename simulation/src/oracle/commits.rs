@@ -2,7 +2,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_control::state::{
-    AnyCommand, ClusterState, Command, Outcome, Partition, ReplicaChange, Response, Schema, Table,
+    ClusterState, Command, Outcome, Partition, ReplicaChange, Response, Schema, Table,
     relayout::{RelayoutChange, RelayoutStep},
 };
 use ancho_core::{
@@ -74,7 +74,7 @@ impl Oracle {
     }
 
     /// A scheduler is about to apply a command.
-    pub(crate) fn decodes(&mut self, node: Node, command: &AnyCommand) {
+    pub(crate) fn decodes(&mut self, node: Node, command: &Command) {
         if self.old_releases.get(&node).is_some_and(|release| *release < command.since()) {
             self.fail("VERSION", format!("{node:?} supports version {}, and gets {command:?}", self.release(node)));
         }

@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use ancho_control::{
     placement::{PlacementPolicy, departures},
-    state::{AddedCommand, AnyCommand, DepartureChange},
+    state::{Command, DepartureChange},
 };
 use ancho_core::ids::ExecutorId;
 
@@ -19,12 +19,12 @@ impl Scheduler {
         let Some(term) = self.led else { return };
         for (executor, (incarnation, since)) in context.oracle.stopping.clone() {
             let state = &self.state;
-            let command: Option<AnyCommand> = if self.moving {
+            let command = if self.moving {
                 return;
             } else if !departures::stop_matters(state, &executor) {
                 None
             } else if !state.is_stopping(&executor) {
-                Some(command_of(DepartureChange::Stop { executor: executor.clone(), incarnation }))
+                Some(Command::Departures(DepartureChange::Stop { executor: executor.clone(), incarnation }))
             } else if !departures::may_hand_over(state, &executor) {
                 None
             } else if context.time < since + GATHERING {
@@ -33,7 +33,7 @@ impl Scheduler {
                 let plan = departures::hand_over(state, &executor, &PlacementPolicy::default());
                 if !plan.is_empty() {
                     context.oracle.reach("hand-over");
-                    Some(plan.into_command().into())
+                    Some(plan.into_command())
                 } else if departures::is_handing_over(state, &executor) {
                     continue;
                 } else {
@@ -55,11 +55,7 @@ impl Scheduler {
             if matches!(&change, DepartureChange::GiveBack { moves, .. } if !moves.is_empty()) {
                 context.oracle.reach("give-back");
             }
-            self.propose_in_term(term, command_of(change), Then::Nothing, context);
+            self.propose_in_term(term, Command::Departures(change), Then::Nothing, context);
         }
     }
-}
-
-fn command_of(change: DepartureChange) -> AnyCommand {
-    AnyCommand::Added(AddedCommand::Departures(change))
 }

@@ -29,7 +29,7 @@ use ancho_control::{
         moving::{Copies, MoveWatch, MovingOptions},
         sweep_interval,
     },
-    state::{AnyCommand, ClusterState, Command},
+    state::{ClusterState, Command},
 };
 use ancho_core::ids::{ExecutorId, PartitionId};
 
@@ -254,15 +254,12 @@ impl Scheduler {
         }
         while let Some((index, entry)) = self.raft.next_committed() {
             let response = entry.request.as_deref().map(|request| {
-                let mut request = context.oracle.added.unpack(request);
+                let mut request = request.clone();
                 context.oracle.decodes(context.me, &request.command);
-                if let AnyCommand::Released(command) = &mut request.command {
-                    for fence in &context.oracle.removed {
-                        fence.bypass(&self.state, command);
-                    }
+                for fence in &context.oracle.removed {
+                    fence.bypass(&self.state, &mut request.command);
                 }
-                let response = Arc::make_mut(&mut self.state).apply_any(request);
-                context.oracle.added.pack_response(response)
+                Arc::make_mut(&mut self.state).apply(request)
             });
             let request = entry.request.as_deref();
             let at = (index, entry.term);

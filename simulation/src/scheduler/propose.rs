@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Instant};
 
 use ancho_control::{
     placement,
-    state::{AnyCommand, AnyRequest, ClusterState, Command, Request, Response},
+    state::{ClusterState, Command, Request, Response},
 };
 use ancho_core::ids::{ExecutorId, RequestId};
 use rand::Rng;
@@ -61,25 +61,18 @@ pub(super) struct Proposal {
 
 impl Scheduler {
     /// Applies what this scheduler decides as the leader of a term, in that term only.
-    pub(super) fn propose_in_term(
-        &mut self,
-        term: u64,
-        command: impl Into<AnyCommand>,
-        then: Then,
-        context: &mut Context<'_>,
-    ) {
+    pub(super) fn propose_in_term(&mut self, term: u64, command: Command, then: Then, context: &mut Context<'_>) {
         let term = (!context.oracle.removed.contains(&Fence::LeaderTerm)).then_some(term);
-        self.propose_by(term, command.into(), then, context);
+        self.propose_by(term, command, then, context);
     }
 
     /// Applies a command once, through whoever leads.
-    pub(super) fn propose(&mut self, command: impl Into<AnyCommand>, then: Then, context: &mut Context<'_>) {
-        self.propose_by(None, command.into(), then, context);
+    pub(super) fn propose(&mut self, command: Command, then: Then, context: &mut Context<'_>) {
+        self.propose_by(None, command, then, context);
     }
 
-    fn propose_by(&mut self, term: Option<u64>, command: AnyCommand, then: Then, context: &mut Context<'_>) {
-        let request = AnyRequest { id: RequestId(context.uuid()), now_ms: 0, command };
-        let request = Arc::new(context.oracle.added.pack(request));
+    fn propose_by(&mut self, term: Option<u64>, command: Command, then: Then, context: &mut Context<'_>) {
+        let request = Arc::new(Request { id: RequestId(context.uuid()), now_ms: 0, command });
         let command = &request.command;
         let is_decision = matches!(command, Command::Place { .. } | Command::ChangeReplicas { .. });
         let changes_owners = is_decision || matches!(command, Command::AdvanceMoves { .. });
@@ -249,7 +242,7 @@ impl Scheduler {
 
 /// The leader keeps commands out of the log that the cluster version does not allow.
 fn is_too_new(state: &ClusterState, request: &Request, context: &mut Context<'_>) -> bool {
-    let since = context.oracle.added.since(request);
+    let since = request.command.since();
     if context.oracle.removed.contains(&Fence::CommandVersion) || state.require(since, "it").is_ok() {
         return false;
     }

@@ -1,7 +1,7 @@
 //! The sample log: how each command is encoded, which version it needs, and what applying it does.
 use std::{collections::BTreeSet, fs};
 
-use ancho_control::state::{AnyCommand, AnyRequest, ClusterState, Command};
+use ancho_control::state::{ClusterState, Command, Request};
 use ancho_core::{ids::RequestId, release::ClusterVersion};
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
@@ -13,10 +13,10 @@ fn versions() -> impl Iterator<Item = ClusterVersion> {
     (1..=NEWEST.0).map(ClusterVersion)
 }
 
-fn samples(version: ClusterVersion) -> anyhow::Result<Vec<(Value, AnyCommand)>> {
+fn samples(version: ClusterVersion) -> anyhow::Result<Vec<(Value, Command)>> {
     let path = golden(version, "commands.jsonl");
     let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
-    let sample = |line: &str| -> serde_json::Result<(Value, AnyCommand)> {
+    let sample = |line: &str| -> serde_json::Result<(Value, Command)> {
         Ok((serde_json::from_str(line)?, serde_json::from_str(line)?))
     };
     text.lines().map(|line| sample(line).with_context(|| format!("version {version}: {line}"))).collect()
@@ -51,9 +51,8 @@ fn every_command_has_a_sample_that_keeps_its_encoding_and_version() -> anyhow::R
             let encoded = serde_json::to_value(&command)?;
             ensure!(encoded == sample, "version {version} has\n{sample}\nwhich is now written as\n{encoded}");
             let since = command.since();
-            let released = command.as_released();
-            let raises = matches!(released, Some(Command::RaiseClusterVersion { to }) if *to == version);
-            let is_older = since < version && released.is_some_and(|command| has_new_effect(version, command));
+            let raises = matches!(command, Command::RaiseClusterVersion { to } if to == version);
+            let is_older = since < version && has_new_effect(version, &command);
             ensure!(
                 since == version || is_older || raises,
                 "a sample of version {version} needs version {since}: {sample}"
@@ -61,8 +60,8 @@ fn every_command_has_a_sample_that_keeps_its_encoding_and_version() -> anyhow::R
             sampled.insert(name(&sample).to_owned());
         }
     }
-    // The error for an unknown variant lists the released and the added ones.
-    let error = serde_json::from_value::<AnyCommand>(json!({ "?": {} })).err().context("no error")?.to_string();
+    // The error for an unknown variant lists the known ones.
+    let error = serde_json::from_value::<Command>(json!({ "?": {} })).err().context("no error")?.to_string();
     let (_, listed) = error.split_once("expected one of").with_context(|| error.clone())?;
     let variants: BTreeSet<String> = listed.split('`').skip(1).step_by(2).map(str::to_owned).collect();
     let missing: Vec<_> = variants.symmetric_difference(&sampled).collect();
@@ -77,9 +76,9 @@ fn the_sample_log_gives_the_same_outcomes_and_state() -> anyhow::Result<()> {
         let mut outcomes = Vec::new();
         for (sample, command) in samples(version)? {
             let number = state.revision + 1;
-            let request = AnyRequest { id: RequestId(Uuid::from_u128(number.into())), now_ms: 1000 * number, command };
+            let request = Request { id: RequestId(Uuid::from_u128(number.into())), now_ms: 1000 * number, command };
             // The wording of a refusal may change.
-            let outcome = state.apply_any(request).outcome.map_err(|refusal| refusal.kind);
+            let outcome = state.apply(request).outcome.map_err(|refusal| refusal.kind);
             outcomes.push(json!([name(&sample), outcome]));
         }
         ensure!(state.cluster_version() == version, "the samples of version {version} do not raise the cluster to it");

@@ -2,7 +2,7 @@
 use std::{collections::BTreeSet, fs, process};
 
 use ancho_cli::local::ClusterFile;
-use ancho_control::state::{AnyRequest, ClusterState};
+use ancho_control::state::{ClusterState, Request};
 use ancho_core::{
     snapshot::{Head, SnapshotSet},
     spec::DatasetSpec,
@@ -37,7 +37,7 @@ fn its_state_and_log_are_written_alike() -> anyhow::Result<()> {
     for entry in entries.query_map([], |row| row.get::<_, String>(0))? {
         let entry: Value = serde_json::from_str(&entry?)?;
         let Some(stored) = entry["payload"].get("Normal") else { continue };
-        let request: AnyRequest = serde_json::from_str(&stored.to_string())?;
+        let request: Request = serde_json::from_str(&stored.to_string())?;
         ensure!(serde_json::to_value(&request)? == *stored, "this is written differently: {stored}");
         ensure!(request.command.since() == state.cluster_version(), "version 1 refuses {stored}");
         requests += 1;

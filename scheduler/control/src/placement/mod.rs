@@ -215,9 +215,7 @@ fn stamp_command(state: &ClusterState, command: &mut Command, default_replicas: 
         }
         Command::CommitDefinitions { definitions, .. } => {
             for step in &mut definitions.steps {
-                if let crate::state::definitions::Step::Alter { command, .. } = step
-                    && let crate::state::AnyCommand::Released(command) = &mut **command
-                {
+                if let crate::state::definitions::Step::Alter { command, .. } = step {
                     default_replicas::fill(state, command, default_replicas);
                 }
             }

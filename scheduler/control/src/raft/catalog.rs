@@ -120,6 +120,7 @@ impl Need {
                 crate::state::source_catalogs::SourceCatalogChange::Report { .. } => Self::None,
                 _ => Self::BestEffort,
             },
+            Command::Counter(change) if change.needs_catalog(state) => Self::BestEffort,
             Command::CreateTable(_)
             | Command::ChangeObjects(_)
             | Command::DropTable { .. }
@@ -135,6 +136,13 @@ impl Need {
             | Command::Users(_)
             | Command::Grants(_)
             | Command::GrantReadFiles { .. }
+            | Command::Access(_)
+            | Command::Enums(_)
+            | Command::Functions(_)
+            | Command::Policies(_)
+            | Command::Sequences(_)
+            | Command::WorkloadClasses(_)
+            | Command::ExpireSnapshots { .. }
             | Command::AcceptLoss { .. }
             | Command::DropEmptyPartitions { .. }
             | Command::TakeSnapshotLease { .. }

@@ -14,17 +14,11 @@ use openraft::{
 };
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::{
-    channels::was_not_sent,
-    leadership::replaced,
-    node::{RaftNode, Stamper},
-    types::LeaderId,
-    versions,
-};
-use crate::state::{AnyCommand, AnyRequest, AnyResponse, ClusterState, Command, Request, Response};
+use super::{channels::was_not_sent, leadership::replaced, node::RaftNode, types::LeaderId, versions};
+use crate::state::{Command, Request, Response};
 
 /// How long [`RaftNode::propose`] keeps trying.
-pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long one attempt at one leader may take: a leader that hangs must not use up the whole time.
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause before asking again while no leader is known.
@@ -34,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(super) enum Attempt {
     /// Applied, now or earlier; the response says what that did.
-    Applied(AnyResponse),
+    Applied(Response),
     /// Certainly not written by this attempt. Maybe someone else leads.
     NotLeader(Option<(u64, String)>),
     /// Certainly not written by this attempt.
@@ -58,11 +52,6 @@ impl RaftNode {
     /// # Errors
     /// As for [`RaftNode::propose`].
     pub async fn propose_within(&self, request: Request, limit: Duration) -> Result<Response, AnchoError> {
-        self.propose_any(request.into(), limit).await.map(AnyResponse::into_released)
-    }
-
-    /// [`RaftNode::propose_within`] for a command of any cluster version.
-    pub(crate) async fn propose_any(&self, request: AnyRequest, limit: Duration) -> Result<AnyResponse, AnchoError> {
         let deadline = Instant::now() + limit;
         let mut leadership = self.inner.leadership.clone();
         let mut hint: Option<(u64, String)> = None;
@@ -100,11 +89,6 @@ impl RaftNode {
     /// # Errors
     /// `Unavailable`: certainly not applied. `Unknown`: it may be applied yet, in that term.
     pub async fn propose_in_term(&self, term: u64, request: Request) -> Result<Response, AnchoError> {
-        self.propose_any_in_term(term, request.into()).await.map(AnyResponse::into_released)
-    }
-
-    /// [`RaftNode::propose_in_term`] for a command of any cluster version.
-    pub(crate) async fn propose_any_in_term(&self, term: u64, request: AnyRequest) -> Result<AnyResponse, AnchoError> {
         let deadline = Instant::now() + PROPOSE_TIMEOUT;
         let id = request.id;
         match self.write(request, Some(term), deadline).await {
@@ -120,7 +104,7 @@ impl RaftNode {
         }
     }
 
-    async fn attempt(&self, request: &AnyRequest, hint: Option<(u64, String)>, deadline: Instant) -> Attempt {
+    async fn attempt(&self, request: &Request, hint: Option<(u64, String)>, deadline: Instant) -> Attempt {
         let deadline = deadline.min(Instant::now() + ATTEMPT_TIMEOUT);
         let known = self.inner.leadership.borrow().clone();
         if known.is_leader {
@@ -143,7 +127,7 @@ impl RaftNode {
     }
 
     /// Writes a request to the log of this node, if it leads.
-    pub(super) async fn propose_as_leader(&self, request: AnyRequest, deadline: Instant) -> Attempt {
+    pub(super) async fn propose_as_leader(&self, request: Request, deadline: Instant) -> Attempt {
         let term = self.inner.leadership.borrow().term_led();
         if let Some(term) = term {
             match timeout_at(deadline, self.begin_timeline(term)).await {
@@ -156,12 +140,10 @@ impl RaftNode {
     }
 
     /// Writes an entry as the leader: of whatever term, or of one only.
-    async fn write(&self, request: AnyRequest, term: Option<u64>, deadline: Instant) -> Attempt {
+    async fn write(&self, request: Request, term: Option<u64>, deadline: Instant) -> Attempt {
         match request.command {
-            AnyCommand::Released(Command::RaiseClusterVersion { .. }) => {
-                Box::pin(self.write_raise(request, term, deadline)).await
-            }
-            AnyCommand::Released(Command::RegisterExecutor { .. }) => {
+            Command::RaiseClusterVersion { .. } => Box::pin(self.write_raise(request, term, deadline)).await,
+            Command::RegisterExecutor { .. } => {
                 let _not_raising = self.inner.raising.read().await;
                 self.append_request(request, term, deadline).await
             }
@@ -171,7 +153,7 @@ impl RaftNode {
 
     /// Older schedulers cannot start on a log with this entry, even if `apply` refuses it. So it is checked against a
     /// state with all earlier registrations of executors, and later ones wait.
-    async fn write_raise(&self, request: AnyRequest, term: Option<u64>, deadline: Instant) -> Attempt {
+    async fn write_raise(&self, request: Request, term: Option<u64>, deadline: Instant) -> Attempt {
         let term = term.unwrap_or_else(|| self.inner.leadership.borrow().term);
         let Ok(_raising) = timeout_at(deadline, self.inner.raising.write()).await else {
             return Attempt::NotSent("an executor is registering".into());
@@ -184,7 +166,7 @@ impl RaftNode {
         }
     }
 
-    async fn append_request(&self, mut request: AnyRequest, term: Option<u64>, deadline: Instant) -> Attempt {
+    async fn append_request(&self, mut request: Request, term: Option<u64>, deadline: Instant) -> Attempt {
         let leadership = self.inner.leadership.borrow().clone();
         if !leadership.is_leader || term.is_some_and(|term| term != leadership.term) {
             return Attempt::NotLeader(leadership.leader_id.zip(leadership.leader_url));
@@ -197,13 +179,13 @@ impl RaftNode {
         }
         let stamper = self.inner.stamper.read().clone();
         if let Some(stamper) = stamper {
-            request = stamped(&stamper, &self.state(), request);
+            stamper(&self.state(), &mut request);
         }
         let state = self.state();
         if let Err(error) =
             versions::check_command(&state, &request.command).and_then(|()| state.check_new_ids(&request))
         {
-            return Attempt::Applied(AnyResponse { outcome: Err(error.into()), revision: state.revision });
+            return Attempt::Applied(Response { outcome: Err(error.into()), revision: state.revision });
         }
         drop(state);
         let written = async {
@@ -230,7 +212,7 @@ impl RaftNode {
         }
     }
 
-    async fn forward(&self, url: &str, request: &AnyRequest, deadline: Instant) -> Attempt {
+    async fn forward(&self, url: &str, request: &Request, deadline: Instant) -> Attempt {
         let body = match serde_json::to_vec(request) {
             Ok(body) => body,
             Err(error) => return Attempt::NotSent(format!("{request} cannot be encoded: {error}")),
@@ -273,15 +255,7 @@ impl RaftNode {
     }
 }
 
-/// A stamper takes only released commands.
-fn stamped(stamper: &Stamper, state: &ClusterState, request: AnyRequest) -> AnyRequest {
-    let AnyRequest { id, now_ms, command: AnyCommand::Released(command) } = request else { return request };
-    let mut request = Request { id, now_ms, command };
-    stamper(state, &mut request);
-    request.into()
-}
-
-fn give_up(request: &AnyRequest, open: bool, last: &str, limit: Duration) -> AnchoError {
+fn give_up(request: &Request, open: bool, last: &str, limit: Duration) -> AnchoError {
     if open {
         AnchoError::new(
             ErrorKind::Unknown,

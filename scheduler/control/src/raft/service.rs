@@ -18,9 +18,9 @@ use tonic::{Response, Status, Streaming};
 
 use super::{
     node::RaftNode,
-    propose::{ATTEMPT_TIMEOUT, Attempt, PROPOSE_TIMEOUT},
+    propose::{ATTEMPT_TIMEOUT, Attempt},
 };
-use crate::state::AnyRequest;
+use crate::state::Request;
 
 /// Largest message of the service: at cluster version 1 a snapshot of the whole state must fit.
 pub const MAX_MESSAGE_BYTES: usize = 256 << 20;
@@ -58,7 +58,7 @@ impl SchedulerService {
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    async fn propose_forwarded(&self, request: AnyRequest) -> Result<propose_reply::Outcome, Status> {
+    async fn propose_forwarded(&self, request: Request) -> Result<propose_reply::Outcome, Status> {
         // The forwarder waits a little longer than this, so that it hears how the attempt ended.
         let deadline = Instant::now() + ATTEMPT_TIMEOUT.mul_f32(0.9);
         Ok(match self.node.propose_as_leader(request, deadline).await {
@@ -82,12 +82,12 @@ impl Scheduler for SchedulerService {
 
     async fn propose(&self, request: tonic::Request<ProposeRequest>) -> Result<Response<ProposeReply>, Status> {
         let message = request.into_inner();
-        let request: AnyRequest = serde_json::from_slice(&message.request)
+        let request: Request = serde_json::from_slice(&message.request)
             .map_err(|e| AnchoError::invalid(format!("the proposed request cannot be read: {e}")))?;
         let outcome = if message.forwarded {
             self.propose_forwarded(request).await?
         } else {
-            propose_reply::Outcome::Response(encode(&self.node.propose_any(request, PROPOSE_TIMEOUT).await?)?)
+            propose_reply::Outcome::Response(encode(&self.node.propose(request).await?)?)
         };
         Ok(Response::new(ProposeReply { outcome: Some(outcome) }))
     }

@@ -1,7 +1,7 @@
 //! Applies committed requests to the [`ClusterState`] and publishes the outcome.
 //!
 //! The state lives in memory. It is rebuilt at the start from the last snapshot and the log behind it, which gives
-//! the same state on every node, since `ClusterState::apply_any` is pure.
+//! the same state on every node, since `ClusterState::apply` is pure.
 use std::{io, sync::Arc};
 
 use futures::{Stream, TryStreamExt};
@@ -17,7 +17,7 @@ use super::{
     snapshot_store::SnapshotStore,
     types::{LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig},
 };
-use crate::state::{AnyResponse, ClusterState, Outcome};
+use crate::state::{ClusterState, Outcome, Response};
 
 /// Receivers of what the state machine publishes.
 #[derive(Debug, Clone)]
@@ -103,7 +103,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             self.applied = Some(entry.log_id);
             let response = match entry.payload {
                 // The published state keeps sharing whatever the request leaves alone.
-                EntryPayload::Normal(request) => Arc::make_mut(&mut self.state).apply_any(request),
+                EntryPayload::Normal(request) => Arc::make_mut(&mut self.state).apply(request),
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership);
                     unchanged(&self.state)
@@ -152,8 +152,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-fn unchanged(state: &ClusterState) -> AnyResponse {
-    AnyResponse { outcome: Ok(Outcome::Done.into()), revision: state.revision }
+fn unchanged(state: &ClusterState) -> Response {
+    Response { outcome: Ok(Outcome::Done), revision: state.revision }
 }
 
 /// Writes a snapshot of the state as it was when the builder was made.

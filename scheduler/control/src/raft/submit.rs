@@ -8,8 +8,8 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::{
-    raft::{RaftNode, catalog::Need, propose::PROPOSE_TIMEOUT},
-    state::{AnyCommand, AnyOutcome, AnyRequest, AnyWrapper, Command, Outcome},
+    raft::{RaftNode, catalog::Need},
+    state::{Command, Outcome, Request},
 };
 
 tokio::task_local! {
@@ -54,21 +54,29 @@ pub fn in_current_refresh<T: 'static>(work: BoxFuture<'static, T>) -> BoxFuture<
     }
 }
 
-fn fenced(command: AnyCommand) -> AnyCommand {
-    let changes_table = command.as_released().is_none_or(|command| {
-        matches!(
-            command,
-            Command::CreateTable(_)
-                | Command::SetParams { .. }
-                | Command::CommitWrite { .. }
-                | Command::WithPositions { .. }
-                | Command::WithReads { .. }
-        )
-    });
+fn fenced(command: Command) -> Command {
+    let is_fenced = matches!(
+        command,
+        Command::CreateTable(_)
+            | Command::SetParams { .. }
+            | Command::CommitWrite { .. }
+            | Command::WithPositions { .. }
+            | Command::WithReads { .. }
+            | Command::Access(_)
+            | Command::Counter(_)
+            | Command::Departures(_)
+            | Command::Enums(_)
+            | Command::ExpireSnapshots { .. }
+            | Command::Functions(_)
+            | Command::Locks(_)
+            | Command::Policies(_)
+            | Command::RecordCheckpoints { .. }
+            | Command::Sequences(_)
+            | Command::SetInputIndexes { .. }
+            | Command::WorkloadClasses(_)
+    );
     match REFRESH.try_with(Clone::clone) {
-        Ok((dataset, id, _)) if changes_table => {
-            AnyWrapper::InRefresh { dataset, id, command: Box::new(command) }.into()
-        }
+        Ok((dataset, id, _)) if is_fenced => Command::InRefresh { dataset, id, command: Box::new(command) },
         _ => command,
     }
 }
@@ -85,59 +93,42 @@ fn is_ddl(command: &Command) -> bool {
         | Command::SetParams { .. }
         | Command::Users(_)
         | Command::Grants(_)
+        | Command::Access(_)
+        | Command::Enums(_)
+        | Command::Functions(_)
+        | Command::Policies(_)
+        | Command::Sequences(_)
+        | Command::WorkloadClasses(_)
         | Command::GrantReadFiles { .. } => true,
         _ => false,
     }
 }
 
-/// Applies a command once and returns what it did.
+/// Applies a command once and returns what it did. Boxed, so that no other crate compiles its body again.
 ///
 /// # Errors
 /// Refusals of the state machine; `Unavailable` or `Unknown` where the log, or the catalog in the object store,
 /// could not be reached; `Conflict` where that catalog is newer than the state.
-pub async fn propose(node: &RaftNode, command: Command) -> Result<Outcome> {
-    propose_any(node, command.into()).await?.into_released()
-}
-
-/// [`propose`] for a command of any cluster version. Boxed, so that no other crate compiles its body again.
-///
-/// # Errors
-/// As for [`propose`].
-pub fn propose_any(node: &RaftNode, command: AnyCommand) -> BoxFuture<'_, Result<AnyOutcome>> {
+pub fn propose(node: &RaftNode, command: Command) -> BoxFuture<'_, Result<Outcome>> {
     Box::pin(submit(node, command))
 }
 
-async fn submit(node: &RaftNode, command: AnyCommand) -> Result<AnyOutcome> {
+async fn submit(node: &RaftNode, command: Command) -> Result<Outcome> {
     if let Ok(Some(begun)) = REFRESH.try_with(|(.., begun)| begun.clone()) {
         begun.cancelled().await;
     }
-    let (need, is_ddl) = match &command {
-        AnyCommand::Released(command) => {
-            super::reserve::check(node.node_id(), node.inner.db.disk(), command)?;
-            (Need::of(&node.state(), command), is_ddl(command))
-        }
-        AnyCommand::Added(crate::state::AddedCommand::Departures(_)) => (Need::None, false),
-        AnyCommand::Added(crate::state::AddedCommand::Locks(_)) => (Need::None, false),
-        AnyCommand::Added(crate::state::AddedCommand::RecordCheckpoints { .. }) => (Need::None, false),
-        AnyCommand::Added(crate::state::AddedCommand::SetInputIndexes { .. }) => (Need::None, false),
-        AnyCommand::Added(crate::state::AddedCommand::Counter(change)) => {
-            (if change.needs_catalog(&node.state()) { Need::BestEffort } else { Need::None }, false)
-        }
-        AnyCommand::Wrapped(_) | AnyCommand::Added(_) => (Need::BestEffort, true),
-    };
+    super::reserve::check(node.node_id(), node.inner.db.disk(), &command)?;
+    let need = Need::of(&node.state(), &command);
     Box::pin(node.before_proposal(need)).await?;
-    let ddl = is_ddl.then(|| Box::new(command.clone()));
-    let request = AnyRequest { id: RequestId::new(), now_ms: 0, command: fenced(command) };
+    let ddl = is_ddl(&command).then(|| Box::new(command.clone()));
+    let request = Request { id: RequestId::new(), now_ms: 0, command: fenced(command) };
     let id = request.id;
-    let response = node.propose_any(request, PROPOSE_TIMEOUT).await.map_err(|e| e.context(&format!("request {id}")))?;
+    let response = node.propose(request).await.map_err(|e| e.context(&format!("request {id}")))?;
     let outcome = response.outcome.map_err(|refusal| match ddl {
         Some(command) => node.state().explain_refusal(*command, refusal),
         None => Error::from(refusal),
     })?;
-    if !matches!(
-        outcome,
-        AnyOutcome::Released(Outcome::Outdated { .. } | Outcome::Closing { .. } | Outcome::Overlaps { .. })
-    ) {
+    if !matches!(outcome, Outcome::Outdated { .. } | Outcome::Closing { .. } | Outcome::Overlaps { .. }) {
         Box::pin(node.after_proposal(need, response.revision)).await?;
     }
     Ok(outcome)

@@ -7,13 +7,13 @@ use openraft::{impls::leader_id_adv, vote::RaftLeaderId};
 use serde::{Deserialize, Serialize};
 
 use super::state_machine::StateMachine;
-use crate::state::{AnyRequest, AnyResponse, Request};
+use crate::state::{Request, Response};
 
 openraft::declare_raft_types!(
     /// Requests in, responses out, nodes known by number.
     pub TypeConfig:
-        D = AnyRequest,
-        R = AnyResponse,
+        D = Request,
+        R = Response,
         NodeId = u64,
         Node = Node
 );
@@ -34,18 +34,12 @@ impl fmt::Display for Request {
     }
 }
 
-impl fmt::Display for AnyRequest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "request {}", self.id)
-    }
-}
-
 pub(super) type LeaderId = leader_id_adv::LeaderId<u64, u64>;
 pub(super) type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;
 pub(super) type LogId = openraft::LogId<CommittedLeaderId>;
 pub(super) type Vote = openraft::Vote<LeaderId>;
 type Membership = openraft::Membership<u64, Node>;
-pub(super) type Payload = openraft::EntryPayload<AnyRequest, Membership>;
+pub(super) type Payload = openraft::EntryPayload<Request, Membership>;
 pub(super) type Entry = openraft::Entry<CommittedLeaderId, Payload>;
 pub(super) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
 pub(super) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;

@@ -8,7 +8,7 @@ use super::{
     node::RaftNode,
     types::Entry,
 };
-use crate::state::{AnyCommand, ClusterState, Command};
+use crate::state::{ClusterState, Command};
 
 /// What a scheduler says about its build.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,13 +75,13 @@ pub(super) fn check_readable(node: u64, version: ClusterVersion) -> Result<()> {
 }
 
 /// Checks on the leader that every member can apply a command.
-pub(super) fn check_command(state: &ClusterState, command: &AnyCommand) -> ancho_core::error::Result<()> {
-    match command.as_released() {
-        Some(Command::RaiseClusterVersion { to }) if *to > state.cluster_version() => {
+pub(super) fn check_command(state: &ClusterState, command: &Command) -> ancho_core::error::Result<()> {
+    match command {
+        Command::RaiseClusterVersion { to } if *to > state.cluster_version() => {
             Release::current().cluster_versions.check("the leading scheduler", *to)?;
             state.check_raise(*to)
         }
-        Some(Command::RaiseClusterVersion { .. }) => Ok(()),
+        Command::RaiseClusterVersion { .. } => Ok(()),
         _ => state.require(command.since(), "this change"),
     }
 }
@@ -89,7 +89,7 @@ pub(super) fn check_command(state: &ClusterState, command: &AnyCommand) -> ancho
 /// The version that these entries raise the cluster to. Every entry that needs a version follows such an entry.
 pub(super) fn raised_by(entries: &[Entry]) -> Option<ClusterVersion> {
     let raised = entries.iter().filter_map(|entry| match &entry.payload {
-        EntryPayload::Normal(request) => match request.command.as_released()? {
+        EntryPayload::Normal(request) => match &request.command {
             Command::RaiseClusterVersion { to } => Some(*to),
             _ => None,
         },
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn a_raise_that_an_executor_prevents_does_not_enter_the_log() {
         let mut cluster = Cluster::default();
-        let raise = AnyCommand::from(Command::RaiseClusterVersion { to: ClusterVersion::V2 });
+        let raise = Command::RaiseClusterVersion { to: ClusterVersion::V2 };
         cluster.ok(register("a", "1"));
         assert_eq!(check_command(&cluster.0, &raise), Ok(()));
         cluster.0.executors.values_mut().for_each(|executor| executor.version = "0.1.0".into());

@@ -7,10 +7,7 @@ use std::{
 use ancho_core::ids::RequestId;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    any::{AnyOutcome, AnyResponse},
-    command::Outcome,
-};
+use super::command::{Outcome, Response};
 
 /// At least so many answers are kept, unless they are large.
 const KEEP_ANSWERS: usize = 10_000;
@@ -29,19 +26,19 @@ pub(crate) struct Answered {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Chunk {
-    answers: BTreeMap<RequestId, Arc<AnyResponse>>,
+    answers: BTreeMap<RequestId, Arc<Response>>,
     /// Partitions named in `answers`.
     partitions: usize,
 }
 
 impl Answered {
     /// The answer given to this request, if it is still known.
-    pub(crate) fn find(&self, request: &RequestId) -> Option<&AnyResponse> {
+    pub(crate) fn find(&self, request: &RequestId) -> Option<&Response> {
         self.chunks.iter().rev().find_map(|chunk| chunk.answers.get(request)).map(Arc::as_ref)
     }
 
     /// Remembers an answer and forgets the oldest ones beyond the bounds.
-    pub(super) fn push(&mut self, request: RequestId, response: AnyResponse) {
+    pub(super) fn push(&mut self, request: RequestId, response: Response) {
         if self.chunks.back().is_none_or(|chunk| chunk.answers.len() >= CHUNK) {
             self.chunks.push_back(Arc::default());
         }
@@ -73,10 +70,10 @@ impl Answered {
     }
 }
 
-fn partitions_named(response: &AnyResponse) -> usize {
+fn partitions_named(response: &Response) -> usize {
     match &response.outcome {
-        Ok(AnyOutcome::Released(Outcome::Partitions { partitions })) => partitions.len(),
-        Ok(AnyOutcome::Released(Outcome::Committed { parts } | Outcome::Outdated { parts })) => parts.len(),
+        Ok(Outcome::Partitions { partitions }) => partitions.len(),
+        Ok(Outcome::Committed { parts } | Outcome::Outdated { parts }) => parts.len(),
         _ => 0,
     }
 }
@@ -88,9 +85,9 @@ mod tests {
     use super::*;
     use crate::state::CommittedPart;
 
-    fn answer(revision: u64, parts: usize) -> AnyResponse {
+    fn answer(revision: u64, parts: usize) -> Response {
         let parts = vec![CommittedPart { partition: PartitionId(1), version: 1 }; parts];
-        AnyResponse { outcome: Ok(Outcome::Committed { parts }.into()), revision }
+        Response { outcome: Ok(Outcome::Committed { parts }), revision }
     }
 
     #[test]

@@ -2,9 +2,8 @@
 use ancho_core::{error::Error, ids::TableId};
 
 use super::{
-    any::{AnyCommand, AnyOutcome, AnyRequest, AnyResponse, AnyWrapper},
     cluster::{ClusterState, Dataset, Executor, Liveness},
-    command::{Command, Outcome, Refusal, WriteRequest},
+    command::{Command, Outcome, Refusal, Request, Response, WriteRequest},
     positions::Subscription,
     writes::MadeBy,
     written::WrittenRecord,
@@ -12,21 +11,19 @@ use super::{
 
 /// What a command does to the state: an outcome, or a refusal that changed nothing.
 pub(super) type Applied = Result<Outcome, Error>;
-/// The same for a command of any cluster version.
-pub(super) type AnyApplied = Result<AnyOutcome, Error>;
 
 impl ClusterState {
     /// Applies a request and answers it. A request that was answered before is answered again with the same response
     /// and changes nothing. A refused command changes nothing but `revision`.
-    pub fn apply_any(&mut self, request: AnyRequest) -> AnyResponse {
+    pub fn apply(&mut self, request: Request) -> Response {
         if let Some(answer) = self.answered.find(&request.id) {
             return answer.clone();
         }
         self.revision += 1;
-        let written = request.command.as_released().and_then(|command| self.changes_only_rows_of(command));
-        let only_counts = matches!(request.command, AnyCommand::Added(super::AddedCommand::Counter(_)));
+        let written = self.changes_only_rows_of(&request.command);
+        let only_counts = matches!(request.command, Command::Counter(_));
         let securables = (written.is_none() && !only_counts).then(|| self.count_securables());
-        let keeps_names = only_counts || request.command.as_released().is_some_and(|command| self.keeps_names(command));
+        let keeps_names = only_counts || self.keeps_names(&request.command);
         let outcome = self.execute_keeping(request.command, written, request.now_ms).map_err(Refusal::from);
         if outcome.is_ok() && !keeps_names {
             self.record_names(request.now_ms);
@@ -35,7 +32,7 @@ impl ClusterState {
         if securables.is_some_and(|before| self.count_securables() < before) {
             self.forget_grants_on_dropped();
         }
-        let response = AnyResponse { outcome, revision: self.revision };
+        let response = Response { outcome, revision: self.revision };
         self.answered.push(request.id, response.clone());
         response
     }
@@ -53,50 +50,14 @@ impl ClusterState {
 
     /// The error for the refusal of `command`. An answer is stored without its condition, so the command is tried on a
     /// copy of the state to learn PostgreSQL's SQLSTATE.
-    pub(crate) fn explain_refusal(&self, command: AnyCommand, refusal: Refusal) -> Error {
-        match self.clone().execute_any(command, 0) {
+    pub(crate) fn explain_refusal(&self, command: Command, refusal: Refusal) -> Error {
+        match self.clone().execute(command, 0) {
             Err(original) => Error::from(refusal).restored_from(&original),
             Ok(_) => refusal.into(),
         }
     }
 
     /// Every command is checked as a whole before the first change: nothing may fail after it.
-    pub(super) fn execute_any(&mut self, command: AnyCommand, now_ms: u64) -> AnyApplied {
-        match command {
-            AnyCommand::Released(command) => self.execute(command, now_ms).map(AnyOutcome::from),
-            AnyCommand::Wrapped(wrapper) => match wrapper {
-                AnyWrapper::Named { request, command } => self.define_once(request, *command, now_ms),
-                AnyWrapper::InRefresh { dataset, id, command } => self.in_refresh(&dataset, id, *command, now_ms),
-                AnyWrapper::Owned { user, name, command } => self.create_owned(&user, name, *command, now_ms),
-            },
-            AnyCommand::Added(added) => match added {
-                super::AddedCommand::Departures(change) => self.change_departures(change, now_ms).map(AnyOutcome::from),
-                super::AddedCommand::WorkloadClasses(change) => self.change_classes(change).map(AnyOutcome::from),
-                super::AddedCommand::ExpireSnapshots { table, snapshots } => {
-                    self.snapshots.expire(table, &snapshots);
-                    Ok(Outcome::Done.into())
-                }
-                super::AddedCommand::RecordCheckpoints { table, location, checkpoints } => {
-                    self.record_checkpoints(table, &location, &checkpoints);
-                    Ok(Outcome::Done.into())
-                }
-                super::AddedCommand::Access(changes) => self.change_access(changes, now_ms).map(AnyOutcome::from),
-                super::AddedCommand::Policies(change) => self.change_policies(*change).map(AnyOutcome::from),
-                super::AddedCommand::Functions(change) => self.change_functions(change).map(AnyOutcome::from),
-                super::AddedCommand::Sequences(change) => self.change_sequence(*change).map(AnyOutcome::from),
-                super::AddedCommand::Counter(change) => self.change_counter(*change).map(AnyOutcome::from),
-                super::AddedCommand::Enums(change) => self.change_enum(*change).map(AnyOutcome::from),
-                super::AddedCommand::Locks(change) => Ok(self.change_locks(change, now_ms)),
-                super::AddedCommand::SetInputIndexes { view, indexes } => {
-                    self.set_input_indexes(view, indexes);
-                    Ok(Outcome::Done.into())
-                }
-                #[cfg(test)]
-                super::AddedCommand::Probe(probe) => probe.apply(self),
-            },
-        }
-    }
-
     pub(super) fn execute(&mut self, command: Command, now_ms: u64) -> Applied {
         self.check_locks(&command)?;
         match command {
@@ -235,9 +196,7 @@ impl ClusterState {
             }
             Command::NoteTrouble { name, trouble } => self.note_trouble(&name, trouble),
             Command::AwaitDataset { name, dataset } => self.await_dataset(name, dataset),
-            Command::Named { request, command } => {
-                self.define_once(request, (*command).into(), now_ms)?.into_released()
-            }
+            Command::Named { request, command } => self.define_once(request, *command, now_ms),
             Command::CommitTransaction { parts, request } => self.end_transaction(parts, request, now_ms),
             Command::CommitDefinitions { definitions, parts, request } => {
                 self.commit_definitions(&definitions, parts, request, now_ms)
@@ -267,49 +226,68 @@ impl ClusterState {
                 Ok(Outcome::Done)
             }
             Command::TakeOverFromOriginal {} => self.take_over_from_original(),
-            Command::Owned { user, name, command } => {
-                self.create_owned(&user, name, (*command).into(), now_ms)?.into_released()
-            }
+            Command::Owned { user, name, command } => self.create_owned(&user, name, *command, now_ms),
             Command::Users(change) => self.change_users(change, now_ms),
             Command::Refresh { dataset, step } => self.step_refresh(&dataset, step, now_ms),
-            Command::InRefresh { dataset, id, command } => {
-                self.in_refresh(&dataset, id, (*command).into(), now_ms)?.into_released()
-            }
+            Command::InRefresh { dataset, id, command } => self.in_refresh(&dataset, id, *command, now_ms),
             Command::SchedulerStarted { node, uptime_ms, voters, refresh } => {
                 self.scheduler_started((node, uptime_ms), voters, &refresh, now_ms)
             }
+            Command::Departures(change) => self.change_departures(change, now_ms),
+            Command::WorkloadClasses(change) => self.change_classes(change),
+            Command::ExpireSnapshots { table, snapshots } => {
+                self.snapshots.expire(table, &snapshots);
+                Ok(Outcome::Done)
+            }
+            Command::RecordCheckpoints { table, location, checkpoints } => {
+                self.record_checkpoints(table, &location, &checkpoints);
+                Ok(Outcome::Done)
+            }
+            Command::Access(changes) => self.change_access(changes, now_ms),
+            Command::Policies(change) => self.change_policies(*change),
+            Command::Functions(change) => self.change_functions(change),
+            Command::Sequences(change) => self.change_sequence(*change),
+            Command::Counter(change) => self.change_counter(*change),
+            Command::Enums(change) => self.change_enum(*change),
+            Command::Locks(change) => Ok(self.change_locks(change, now_ms)),
+            Command::SetInputIndexes { view, indexes } => {
+                self.set_input_indexes(view, indexes);
+                Ok(Outcome::Done)
+            }
+            #[cfg(test)]
+            Command::Probe(_) => Ok(Outcome::Done),
         }
     }
 
-    /// Applies a change of tables, unless its request was applied before.
-    fn define_once(&mut self, request: WriteRequest, command: AnyCommand, now_ms: u64) -> AnyApplied {
+    /// Applies DDL, unless its request was applied before.
+    fn define_once(&mut self, request: WriteRequest, command: Command, now_ms: u64) -> Applied {
         let name = match &command {
-            AnyCommand::Released(released) => Some(match released {
-                Command::CreateTable(table) => table.name.clone(),
-                Command::ChangeObjects(change) => change.subject(),
-                Command::Undo(super::undo::UndoChange::Undrop { name, .. }) => name.clone(),
-                Command::DropTable { name, .. } | Command::RenameTable { name, .. } => name.clone(),
-                Command::AlterColumns { table, .. } | Command::SetParams { table, .. } => {
-                    match self.tables.get(table) {
-                        Some(table) => table.name.clone(),
-                        // It says that the table is gone.
-                        None => return self.execute_any(command, now_ms),
-                    }
-                }
-                Command::AlterConstraints(change) => self.existing_table(change.table)?.name.clone(),
-                Command::AlterGeneration(change) => self.existing_table(change.base.table)?.name.clone(),
-                _ => return Err(Error::internal("a request can name only writes and changes of tables")),
-            }),
-            // It need not concern a table.
-            _ => None,
+            Command::CreateTable(table) => Some(table.name.clone()),
+            Command::ChangeObjects(change) => Some(change.subject()),
+            Command::Undo(super::undo::UndoChange::Undrop { name, .. }) => Some(name.clone()),
+            Command::DropTable { name, .. } | Command::RenameTable { name, .. } => Some(name.clone()),
+            Command::AlterColumns { table, .. } | Command::SetParams { table, .. } => match self.tables.get(table) {
+                Some(table) => Some(table.name.clone()),
+                // It says that the table is gone.
+                None => return self.execute(command, now_ms),
+            },
+            Command::AlterConstraints(change) => Some(self.existing_table(change.table)?.name.clone()),
+            Command::AlterGeneration(change) => Some(self.existing_table(change.base.table)?.name.clone()),
+            Command::Access(_)
+            | Command::Enums(_)
+            | Command::Functions(_)
+            | Command::Policies(_)
+            | Command::Sequences(_)
+            | Command::WorkloadClasses(_) => None,
+            _ => return Err(Error::internal("a request can name only writes and DDL")),
         };
         if let Some(record) = self.written.repeated(&request.id, request.statement)? {
-            return Ok(Outcome::Repeated { rows: record.rows }.into());
+            return Ok(Outcome::Repeated { rows: record.rows });
         }
         let former = name.as_ref().and_then(|name| self.table(name)).map(|table| table.id);
-        let outcome = self.execute_any(command, now_ms)?;
+        let outcome = self.execute(command, now_ms)?;
         let table = match outcome {
-            AnyOutcome::Released(Outcome::Table { id, .. }) => Some(id),
+            Outcome::Table { id, .. } => Some(id),
             _ => former,
         };
         self.written.push(

@@ -32,7 +32,7 @@ impl ClusterState {
         }
     }
 
-    /// Whether [`AddedCommand::RecordCheckpoints`](super::AddedCommand::RecordCheckpoints) would record a checkpoint.
+    /// Whether [`Command::RecordCheckpoints`](super::Command::RecordCheckpoints) would record a checkpoint.
     #[must_use]
     pub fn takes_checkpoint(&self, table: TableId, location: &SnapshotLocation, new: &NewCheckpoint) -> bool {
         self.journal_with(table, location, new).is_some()
@@ -85,7 +85,7 @@ mod tests {
 
     use super::*;
     use crate::state::{
-        AddedCommand, AnyRequest, BackupChange, Command, NewTable,
+        BackupChange, Command, NewTable, Request,
         testing::{Cluster, new_table, write},
         violations,
     };
@@ -113,8 +113,8 @@ mod tests {
         let (version, epoch, generation) = order;
         let checkpoint = Checkpoint { version, epoch, generation, manifest: manifest(key) };
         let new = NewCheckpoint { partition: cluster.partition(table, 0).id, checkpoint, follows: follows.into() };
-        let command = AddedCommand::RecordCheckpoints { table, location: Box::new(location()), checkpoints: vec![new] };
-        cluster.0.apply_any(AnyRequest { id: RequestId::new(), now_ms: 0, command: command.into() }).outcome.unwrap();
+        let command = Command::RecordCheckpoints { table, location: Box::new(location()), checkpoints: vec![new] };
+        cluster.0.apply(Request { id: RequestId::new(), now_ms: 0, command }).outcome.unwrap();
         assert_eq!(violations(&cluster.0), Vec::<String>::new());
         cluster.partition(table, 0).journal.as_ref().unwrap().checkpoint.manifest.key.clone()
     }

@@ -36,7 +36,7 @@ pub struct Request {
     pub command: Command,
 }
 
-/// The changes of the replicated state up to cluster version 3. It takes no new variant or field: see `version.rs`.
+/// A change of the replicated state. `version.rs` has the steps for a new one.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
@@ -496,7 +496,12 @@ pub enum Command {
         partitions: Vec<PartitionId>,
     },
     /// Replaces the one partition of a table before its first rows come. Skipped if the table was written or altered since.
-    LayOutEmpty { table: TableId, schema_version: u64, spec: PartitionSpec, partitions: Vec<NewPartition> },
+    LayOutEmpty {
+        table: TableId,
+        schema_version: u64,
+        spec: PartitionSpec,
+        partitions: Vec<NewPartition>,
+    },
     /// Commits one write for several requests, and remembers each with its own rows.
     CommitGroup {
         /// If one was applied before, nothing is committed.
@@ -504,6 +509,35 @@ pub enum Command {
         /// A `CommitWrite` without a request.
         command: Box<Command>,
     },
+    Departures(super::departures::DepartureChange),
+    WorkloadClasses(super::workload_classes::ClassChange),
+    /// Unlists snapshots of a table that the store no longer lists. The newest stays.
+    ExpireSnapshots {
+        table: TableId,
+        snapshots: Vec<Uuid>,
+    },
+    /// Gives the journals of a table checkpoints that no write has brought.
+    RecordCheckpoints {
+        table: TableId,
+        location: Box<SnapshotLocation>,
+        checkpoints: Vec<super::NewCheckpoint>,
+    },
+    Functions(super::functions::FunctionChange),
+    Sequences(Box<super::SequenceChange>),
+    Counter(Box<super::CounterChange>),
+    Enums(Box<super::EnumChange>),
+    /// Changes of roles, owners and privileges: all or none.
+    Access(Vec<super::roles::AccessChange>),
+    Locks(super::locks::LockChange),
+    Policies(Box<super::policies::PolicyChange>),
+    /// Replaces the indexes that an incremental view needs in its inputs.
+    SetInputIndexes {
+        view: TableId,
+        indexes: Vec<super::InputIndex>,
+    },
+    /// Changes nothing, and needs this cluster version.
+    #[cfg(test)]
+    Probe(ClusterVersion),
 }
 
 /// Who asks for a write.
@@ -648,7 +682,7 @@ impl From<Refusal> for Error {
     }
 }
 
-/// What an applied command did. Like [`Command`], it takes no new variant or field.
+/// What an applied command did.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
@@ -707,6 +741,8 @@ pub enum Outcome {
         /// These requests were applied by another write, or are listed twice.
         requests: Vec<String>,
     },
+    /// The answer to a request for a lock.
+    Lock(super::locks::LockOutcome),
 }
 
 /// A partition and who holds it.

@@ -12,7 +12,7 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AnyCommand, ClusterState, Command, CommentTarget, ForeignKey, NewTable, ObjectChange, Outcome, Table, TableName,
+    ClusterState, Command, CommentTarget, ForeignKey, NewTable, ObjectChange, Outcome, Table, TableName,
     TransactionPart, ViewRead, WriteRequest, WrittenRecord, apply::Applied,
 };
 
@@ -33,9 +33,9 @@ pub enum Step {
     /// Adds or drops a foreign key.
     ForeignKey { table: TableId, name: String, key: Option<ForeignKey> },
     /// A command that concerns no stored row.
-    Apply(Box<AnyCommand>),
+    Apply(Box<Command>),
     /// A command that changes the columns, constraints or options of a table, in its [draft](super::drafts).
-    Alter { table: TableId, command: Box<AnyCommand> },
+    Alter { table: TableId, command: Box<Command> },
     /// From here on, rows are staged in columns that hold those of the table's draft.
     StageColumns { table: TableId },
     /// Ends a refresh of a materialized view, whose rows are staged or in a pending table.
@@ -101,13 +101,13 @@ impl Step {
     #[must_use]
     pub fn adjusted(&self) -> Option<TableId> {
         let Self::Alter { table, command } = self else { return None };
-        matches!(command.as_released()?, Command::SetParams { .. }).then_some(*table)
+        matches!(command.as_ref(), Command::SetParams { .. }).then_some(*table)
     }
 
     /// The table whose defaults or indexes it changes without a draft, as at cluster version 3.
     fn constrained(&self) -> Option<TableId> {
         let Self::Apply(command) = self else { return None };
-        if let Command::AlterConstraints(change) = command.as_released()? { Some(change.table) } else { None }
+        if let Command::AlterConstraints(change) = command.as_ref() { Some(change.table) } else { None }
     }
 
     /// Whether it may attach a comment or a foreign key to a column of this name.
@@ -120,7 +120,7 @@ impl Step {
                 key.as_ref().is_some_and(|key| key.columns.iter().chain(&key.referenced).any(|name| name == column))
             }
             Self::Apply(command) => {
-                let Some(Command::ChangeObjects(change)) = command.as_released() else { return false };
+                let Command::ChangeObjects(change) = command.as_ref() else { return false };
                 matches!(change.as_ref(), ObjectChange::Comment { target: CommentTarget::Column(_, name), .. } if name == column)
             }
         }
@@ -227,7 +227,7 @@ impl ClusterState {
             }
             Step::Swap(swap) => self.swap_in(&swap),
             Step::ForeignKey { table, name, key } => self.set_foreign_key(table, name, key),
-            Step::Apply(command) => self.execute_any(*command, now_ms).map(drop),
+            Step::Apply(command) => self.execute(*command, now_ms).map(drop),
             Step::Alter { table, command } => self.alter_draft(table, *command, now_ms),
             Step::StageColumns { table } => self.stage_columns(table, now_ms),
             Step::Refreshed(refresh) => self.finish_staged_refresh(*refresh, now_ms),

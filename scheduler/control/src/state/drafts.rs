@@ -17,7 +17,7 @@ use ancho_core::{
 use arrow::datatypes::{Field, FieldRef, Schema as Columns, SchemaRef};
 
 use super::{
-    AnyCommand, ClusterState, ColumnSummary, Schema, StagedPart, Table, TransactionPart, definitions::Step,
+    ClusterState, ColumnSummary, Command, Schema, StagedPart, Table, TransactionPart, definitions::Step,
     statistics::Statistics, writes::merged_columns,
 };
 
@@ -294,9 +294,9 @@ impl ClusterState {
     }
 
     /// Applies a command to the definition of a table only.
-    pub(super) fn alter_draft(&mut self, id: TableId, command: AnyCommand, now_ms: u64) -> Result<()> {
+    pub(super) fn alter_draft(&mut self, id: TableId, command: Command, now_ms: u64) -> Result<()> {
         let schema_version = self.drafted(id, now_ms)?.0.schema_version;
-        self.execute_any(command, now_ms)?;
+        self.execute(command, now_ms)?;
         let (table, draft) = self.drafted(id, now_ms)?;
         draft.fences_writes |= std::mem::replace(&mut table.schema_version, schema_version) != schema_version;
         Ok(())

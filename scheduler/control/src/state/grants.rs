@@ -16,10 +16,9 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    any::AnyCommand,
-    apply::{AnyApplied, Applied},
+    apply::Applied,
     cluster::{ClusterState, TableName},
-    command::Outcome,
+    command::{Command, Outcome},
     owners::Owned,
     users::{Accounts, no_user},
 };
@@ -247,12 +246,12 @@ impl ClusterState {
 
     /// Applies a command that may create `name`, and makes `user` the owner if it does. The same holds for
     /// replacing a view.
-    pub(super) fn create_owned(&mut self, user: &str, name: TableName, command: AnyCommand, now_ms: u64) -> AnyApplied {
+    pub(super) fn create_owned(&mut self, user: &str, name: TableName, command: Command, now_ms: u64) -> Applied {
         self.check_creator(user)?;
         let former_view = self.view(&name).cloned();
         let object = Securable::Table(name.clone());
         let existed = self.has_securable(&object);
-        let outcome = self.execute_any(command, now_ms)?;
+        let outcome = self.execute(command, now_ms)?;
         if self.has_securable(&object) && !existed {
             self.record_creator(user, &name);
         } else if self.has_securable(&object) && self.view(&name) != former_view.as_ref() {

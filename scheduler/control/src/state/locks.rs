@@ -14,7 +14,7 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{AddedOutcome, AnyOutcome, ClusterState, Command, Outcome};
+use super::{ClusterState, Command, Outcome};
 
 /// The locks of the cluster that are held or awaited.
 pub const MAX_LOCKS: usize = 20_000;
@@ -247,11 +247,11 @@ impl ClusterState {
         &self.locks
     }
 
-    pub(super) fn change_locks(&mut self, change: LockChange, now_ms: u64) -> AnyOutcome {
+    pub(super) fn change_locks(&mut self, change: LockChange, now_ms: u64) -> Outcome {
         let (revision, locks) = (self.revision, Arc::make_mut(&mut self.locks));
         match change {
             LockChange::Acquire { request, waits } => {
-                return AddedOutcome::Lock(locks.acquire(request, waits, revision, now_ms)).into();
+                return Outcome::Lock(locks.acquire(request, waits, revision, now_ms));
             }
             LockChange::Release { ids } => locks.release(|request| ids.contains(&request.id)),
             LockChange::AllowCommit { session, request } => {
@@ -269,7 +269,7 @@ impl ClusterState {
                 }
             }
         }
-        Outcome::Done.into()
+        Outcome::Done
     }
 
     /// Refuses a commit to a table that is locked against writers. Schedulers wait before they propose one, so this

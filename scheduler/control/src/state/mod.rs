@@ -10,9 +10,7 @@ mod command;
 
 mod aborted;
 mod access;
-mod added;
 pub mod alter;
-mod any;
 mod apply;
 mod backups;
 mod catalog;
@@ -90,9 +88,7 @@ pub(crate) mod tests;
 
 pub use access::Access;
 pub use access::AccessVersion;
-pub use added::{AddedCommand, AddedOutcome};
 pub use alter::{Alteration, fixed_difference};
-pub use any::{AnyCommand, AnyOutcome, AnyRequest, AnyResponse, AnyWrapper};
 pub use backups::{BackupChange, Coverage, JournalMode, NewBackup, Restores};
 pub use catalog::{Catalog, CatalogChange};
 pub use changes::TableChange;

@@ -11,10 +11,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    any::AnyRequest,
     apply::Applied,
     cluster::{ClusterState, Liveness},
-    command::{Command, Outcome},
+    command::{Command, Outcome, Request},
 };
 
 /// See the module. Empty at cluster version 1.
@@ -96,12 +95,12 @@ impl ClusterState {
     }
 
     /// Refuses a new table or partition while a restore is awaited: an executor may hold other rows under its ID.
-    pub(crate) fn check_new_ids(&self, request: &AnyRequest) -> Result<()> {
-        if !self.is_behind_an_executor() || matches!(request.command.as_released(), Some(Command::Restore(_))) {
+    pub(crate) fn check_new_ids(&self, request: &Request) -> Result<()> {
+        if !self.is_behind_an_executor() || matches!(request.command, Command::Restore(_)) {
             return Ok(());
         }
         let mut trial = self.clone();
-        trial.apply_any(request.clone());
+        trial.apply(request.clone());
         if (trial.next_table, trial.next_partition) == (self.next_table, self.next_partition) {
             return Ok(());
         }

@@ -17,8 +17,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
-    any::{AnyCommand, AnyOutcome},
-    apply::{AnyApplied, Applied},
+    apply::Applied,
     cluster::{Awaited, ClusterState, Table, TableName},
     command::{Command, Outcome},
     positions::PositionUpdate,
@@ -563,17 +562,17 @@ impl ClusterState {
     }
 
     /// Applies a command of an attempt, unless that was cancelled or superseded.
-    pub(super) fn in_refresh(&mut self, dataset: &str, id: Uuid, command: AnyCommand, now_ms: u64) -> AnyApplied {
+    pub(super) fn in_refresh(&mut self, dataset: &str, id: Uuid, command: Command, now_ms: u64) -> Applied {
         if !self.is_refreshing(dataset, id) {
             return Err(Error::new(ErrorKind::Cancelled, format!("the refresh of dataset {dataset} was cancelled")));
         }
-        let loads = matches!(command.as_released(), Some(Command::CommitWrite { refreshed: Some(_), .. }));
-        let moved = match command.as_released() {
-            Some(Command::WithPositions { positions, .. }) => positions.first().map(|update| update.table),
+        let loads = matches!(command, Command::CommitWrite { refreshed: Some(_), .. });
+        let moved = match &command {
+            Command::WithPositions { positions, .. } => positions.first().map(|update| update.table),
             _ => None,
         };
-        let outcome = self.execute_any(command, now_ms)?;
-        let is_committed = matches!(outcome, AnyOutcome::Released(Outcome::Committed { .. }));
+        let outcome = self.execute(command, now_ms)?;
+        let is_committed = matches!(outcome, Outcome::Committed { .. });
         let definition = self.definition_of(dataset).unwrap_or_default().to_owned();
         if let Some(run) = &mut self.refreshes.of(dataset).run {
             run.definition = definition;

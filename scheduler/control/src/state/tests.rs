@@ -1,5 +1,4 @@
 //! Commands one by one, then random sequences of them against the invariants.
-pub(crate) mod added;
 pub(crate) mod alter;
 mod definitions;
 mod grants;

@@ -4,9 +4,9 @@
 //!
 //! | addition | gate |
 //! |---|---|
-//! | a command or outcome | see below |
-//! | a value in a released command, or a variant or field of a hidden type in one | return the new version from [`Command::since`] |
-//! | a field of the state | keep it private, omit it while it has its default, and set it only in a gated command. Add it to the stored [`Catalog`](super::Catalog) if a restore needs it |
+//! | a command, or a variant, field or value in one | return the new version from [`Command::since`] |
+//! | an outcome | return it only from a gated command |
+//! | a field of the state | omit it while it has its default, and set it only in a gated command. Add it to the stored [`Catalog`](super::Catalog) if a restore needs it |
 //! | a rule of `apply` | branch on [`ClusterState::cluster_version`], never on the running release |
 //! | a statement or stored format | call [`ClusterState::require`] before the first effect |
 //!
@@ -14,19 +14,21 @@
 //!
 //! # A new command
 //!
-//! [`Command`] and [`Outcome`] are released, so they and their variants never grow. Instead:
+//! 1. Add a variant to [`Command`], and one to [`Outcome`] if none fits.
+//! 2. Add its arm to `execute` in `apply.rs`, and to [`Command::since`].
+//! 3. Add a sample to `commands.jsonl` of its version in `integration/golden/`.
+//! 4. List it where the default does not fit:
 //!
-//! 1. Add a variant to `AddedCommand` in `added.rs`, and one to `AddedOutcome` if no released outcome fits.
-//! 2. Add its arm to `execute_any` in `apply.rs`.
-//! 3. Add its arm to `AnyCommand::since` below.
-//! 4. Add a sample to `commands.jsonl` of its version in `integration/golden/`.
+//! | function | lists the commands that |
+//! |---|---|
+//! | `raft::catalog::Need::of` | wait until the catalog in the object store has them |
+//! | `raft::reserve::adds_data` | a scheduler with a full disk refuses |
+//! | `raft::submit::fenced` | are refused within a cancelled refresh |
+//! | `raft::submit::is_ddl` | are refused with PostgreSQL's SQLSTATE |
+//! | `placement::stamp_command` | get the owners of their new partitions from the leader |
+//! | `define_once` in `apply.rs` | [`Command::Named`] applies once for a client's request |
 //!
-//! Propose it with `raft::submit::propose_any`. `AnyWrapper` puts `Named`, `Owned` or `InRefresh` around it, and
-//! `Step::Apply` makes it a part of a transaction. The other wrappers take only the released commits.
-//!
-//! `propose_any` treats it as DDL: it waits for the stored catalog while the store answers, is taken on a full disk, and is
-//! refused within a cancelled refresh. A command that commits rows or is frequent needs its own arm there. The leader's
-//! stamper sees only released commands, so the proposer chooses the owners of new partitions.
+//! Propose it with `raft::submit::propose`. `Step::Apply` makes it a part of a transaction.
 use ancho_core::{
     compute_group,
     error::{Error, Result},
@@ -37,43 +39,10 @@ use ancho_core::{
 };
 
 use super::{
-    any::{AnyCommand, AnyWrapper},
     apply::Applied,
     cluster::{ClusterState, Executor},
     command::{Command, Outcome},
 };
-
-impl AnyCommand {
-    /// The oldest cluster version at which this command may enter the log.
-    #[must_use]
-    pub fn since(&self) -> ClusterVersion {
-        match self {
-            Self::Released(command) => command.since(),
-            Self::Wrapped(
-                AnyWrapper::Named { command, .. }
-                | AnyWrapper::InRefresh { command, .. }
-                | AnyWrapper::Owned { command, .. },
-            ) => command.since(),
-            // No wildcard: the author of a new command has to decide.
-            Self::Added(added) => match *added {
-                super::AddedCommand::WorkloadClasses(_)
-                | super::AddedCommand::Access(_)
-                | super::AddedCommand::Departures(_)
-                | super::AddedCommand::Locks(_)
-                | super::AddedCommand::Sequences(_)
-                | super::AddedCommand::Counter(_)
-                | super::AddedCommand::Enums(_)
-                | super::AddedCommand::Policies(_)
-                | super::AddedCommand::ExpireSnapshots { .. }
-                | super::AddedCommand::RecordCheckpoints { .. }
-                | super::AddedCommand::SetInputIndexes { .. }
-                | super::AddedCommand::Functions(_) => ClusterVersion::V4,
-                #[cfg(test)]
-                super::AddedCommand::Probe(ref probe) => probe.since,
-            },
-        }
-    }
-}
 
 impl Command {
     /// The oldest cluster version at which this command may enter the log.
@@ -157,6 +126,20 @@ impl Command {
             Self::SetRooms { .. } | Self::NameExecutor { .. } | Self::AssignStreams { .. } | Self::Streams(_) => {
                 ClusterVersion::V3
             }
+            Self::WorkloadClasses(_)
+            | Self::Access(_)
+            | Self::Departures(_)
+            | Self::Locks(_)
+            | Self::Sequences(_)
+            | Self::Counter(_)
+            | Self::Enums(_)
+            | Self::Policies(_)
+            | Self::ExpireSnapshots { .. }
+            | Self::RecordCheckpoints { .. }
+            | Self::SetInputIndexes { .. }
+            | Self::Functions(_) => ClusterVersion::V4,
+            #[cfg(test)]
+            Self::Probe(since) => *since,
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }
             | Self::ExecutorDown { .. }

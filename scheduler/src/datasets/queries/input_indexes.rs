@@ -1,7 +1,7 @@
 //! Keeps the automatic indexes of a view's inputs as its refreshes need them.
 use ancho_control::{
-    raft::submit::propose_any,
-    state::{AddedCommand, ClusterState},
+    raft::submit::propose,
+    state::{ClusterState, Command},
 };
 use ancho_core::ids::TableId;
 use ancho_planner::{attempt::Attempt, incremental::Incremental};
@@ -33,7 +33,7 @@ pub(crate) fn ensure<'a>(
             Err(failure) => return tracing::warn!(%view, error = %failure.error, "a view gets no indexes"),
         };
         if indexes != has
-            && let Err(error) = propose_any(reader.node(), AddedCommand::SetInputIndexes { view, indexes }.into()).await
+            && let Err(error) = propose(reader.node(), Command::SetInputIndexes { view, indexes }).await
         {
             tracing::info!(%view, %error, "the indexes of a view's inputs stay as they are");
         }

@@ -99,10 +99,10 @@ impl StatementContext {
             spec.set_query(&StoredQuery { sql, reads, bindings, outputs, ..spec.query().unwrap_or_default() })?;
             let (id, params, definition) = (table.id, table.params.clone(), Some(spec.definition()));
             let command = Command::SetParams { table: id, schema_version: table.schema_version, params, definition };
-            return self.defer(Step::Alter { table: id, command: Box::new(command.into()) }).await;
+            return self.defer(Step::Alter { table: id, command: Box::new(command) }).await;
         }
         let change = ObjectChange::CreateView { view, or_replace: true, if_not_exists: false };
-        self.defer(Step::Apply(Box::new(Command::ChangeObjects(Box::new(change)).into()))).await
+        self.defer(Step::Apply(Box::new(Command::ChangeObjects(Box::new(change))))).await
     }
 
     /// Whether [`Self::update_views`] may have something to do.

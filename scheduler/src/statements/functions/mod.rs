@@ -5,9 +5,9 @@ mod places;
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_control::{
-    raft::submit::propose_any,
+    raft::submit::propose,
     state::{
-        AddedCommand, AnyCommand, AnyWrapper, ClusterState, EnumType, TableName,
+        ClusterState, Command, EnumType, TableName,
         definitions::Step,
         functions::{Function, FunctionChange, Signature, no_function},
     },
@@ -109,9 +109,9 @@ impl FunctionStatement {
                 return engine.defer(Step::Apply(Box::new(command))).boxed().await.map(|()| 0);
             }
             if caller.may_repeat() {
-                command = AnyWrapper::Named { request: asked_by(caller, 0), command: Box::new(command) }.into();
+                command = Command::Named { request: asked_by(caller, 0), command: Box::new(command) };
             }
-            propose_any(engine.node(), command).await.map(|_| 0)
+            propose(engine.node(), command).await.map(|_| 0)
         })
     }
 }
@@ -148,8 +148,8 @@ impl Target {
     }
 }
 
-fn command(change: FunctionChange) -> AnyCommand {
-    AddedCommand::Functions(change).into()
+fn command(change: FunctionChange) -> Command {
+    Command::Functions(change)
 }
 
 /// The state after a change. A refusal has its SQLSTATE here, which the log does not keep.

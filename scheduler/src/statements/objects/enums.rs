@@ -2,7 +2,7 @@
 use std::collections::BTreeSet;
 
 use ancho_control::state::{
-    AddedCommand, ClusterState, DropBehavior, EnumChange, EnumType, GenerationChange, Owned, Table, TableName,
+    ClusterState, Command, DropBehavior, EnumChange, EnumType, GenerationChange, Owned, Table, TableName,
     lookup::existing,
 };
 use ancho_core::{
@@ -146,7 +146,7 @@ impl Run<'_> {
     }
 
     async fn change(&self, before: Option<EnumType>, after: Option<EnumType>) -> Result<()> {
-        self.apply(AddedCommand::Enums(Box::new(EnumChange { before, after, rewritten: BTreeSet::new() }))).await
+        self.apply(Command::Enums(Box::new(EnumChange { before, after, rewritten: BTreeSet::new() }))).await
     }
 
     /// Rows store labels, so each table with a column of the type is copied.
@@ -166,12 +166,8 @@ impl Run<'_> {
             state.check_whole_table(&access, &table.name, "renaming a label")?;
         }
         let rewritten = tables.iter().map(|(table, _)| table.name.clone()).collect();
-        self.apply(AddedCommand::Enums(Box::new(EnumChange {
-            before: Some(own.clone()),
-            after: Some(after),
-            rewritten,
-        })))
-        .await?;
+        self.apply(Command::Enums(Box::new(EnumChange { before: Some(own.clone()), after: Some(after), rewritten })))
+            .await?;
         for (table, columns) in &tables {
             let in_defaults = |_: &Table, change: &mut GenerationChange| {
                 for (_, sql) in

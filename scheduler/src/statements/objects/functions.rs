@@ -2,8 +2,8 @@
 use std::{collections::HashMap, sync::Arc};
 
 use ancho_control::{
-    raft::submit::propose_any,
-    state::{AddedCommand, ClusterState, CounterAction, CounterChange, FoundSequence, Privilege, Sequence},
+    raft::submit::propose,
+    state::{ClusterState, Command, CounterAction, CounterChange, FoundSequence, Privilege, Sequence},
 };
 use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
@@ -141,7 +141,7 @@ async fn setval(call: Call) -> Result<ArrayRef> {
         let (last, is_called) = (given.value(row), flags.is_none_or(|flags| flags.value(row)));
         let action = CounterAction::Set { last, is_called, is_verified: !view.skips_stored_values(&sequence) };
         let change = Box::new(CounterChange::of(&sequence, false, action));
-        propose_any(call.statement.node(), AddedCommand::Counter(change).into()).await?;
+        propose(call.statement.node(), Command::Counter(change)).await?;
         if is_called {
             note(&call, &sequence, last, false);
         }

@@ -7,7 +7,7 @@ mod parse;
 mod sequences;
 
 use ancho_control::state::{
-    AddedCommand, ClusterState, MAX_COMMENT_BYTES, Owned, Privilege, TableName, definitions::Step, roles::AccessChange,
+    ClusterState, Command, MAX_COMMENT_BYTES, Owned, Privilege, TableName, definitions::Step, roles::AccessChange,
 };
 use ancho_core::{
     error::{Error, Result},
@@ -112,13 +112,13 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    async fn apply(&self, command: AddedCommand) -> Result<()> {
-        self.engine.defer(Step::Apply(Box::new(command.into()))).boxed().await
+    async fn apply(&self, command: Command) -> Result<()> {
+        self.engine.defer(Step::Apply(Box::new(command))).boxed().await
     }
 
     async fn set_owner(&self, object: Owned, owner: Option<String>) -> Result<()> {
         let Some(owner) = owner else { return Ok(()) };
-        self.apply(AddedCommand::Access(vec![AccessChange::SetOwner { object, owner }])).await
+        self.apply(Command::Access(vec![AccessChange::SetOwner { object, owner }])).await
     }
 
     /// Runs another statement in the transaction, with the user's privileges.

@@ -1,7 +1,7 @@
 //! `CREATE`, `ALTER` and `DROP SEQUENCE`.
 use ancho_control::state::{
-    AddedCommand, ClusterState, DropBehavior, FoundSequence, GenerationChange, Identity, IdentityKind, NamedSequence,
-    Owned, OwningColumn, SequenceChange, Table, TableName, lookup::existing, roles::AccessChange,
+    ClusterState, Command, DropBehavior, FoundSequence, GenerationChange, Identity, IdentityKind, NamedSequence, Owned,
+    OwningColumn, SequenceChange, Table, TableName, lookup::existing, roles::AccessChange,
 };
 use ancho_core::error::{Condition, Error, Result};
 use ancho_frontend::caller::Caller;
@@ -112,7 +112,7 @@ impl Run<'_> {
             ))),
             (Action::SetSchema(schema), None) => {
                 let (before, after) = (Some((name.schema.clone(), stored()?)), Some((schema.clone(), stored()?)));
-                self.apply(AddedCommand::Sequences(Box::new(SequenceChange { before, after }))).await
+                self.apply(Command::Sequences(Box::new(SequenceChange { before, after }))).await
             }
             (Action::Comment(text), _) => {
                 self.replace(&found, Some(NamedSequence { comment: text.clone(), ..stored()? })).await
@@ -156,12 +156,12 @@ impl Run<'_> {
         } else {
             self.set_free(sequence, owner).await?;
         }
-        if grants.is_empty() { Ok(()) } else { self.apply(AddedCommand::Access(grants)).await }
+        if grants.is_empty() { Ok(()) } else { self.apply(Command::Access(grants)).await }
     }
 
     async fn set_free(&self, sequence: NamedSequence, owner: Option<String>) -> Result<()> {
         let after = Some((self.name.schema.clone(), sequence));
-        self.apply(AddedCommand::Sequences(Box::new(SequenceChange { before: None, after }))).await?;
+        self.apply(Command::Sequences(Box::new(SequenceChange { before: None, after }))).await?;
         self.set_owner(Owned::Sequence(self.name.clone()), owner).await
     }
 
@@ -242,7 +242,7 @@ impl Run<'_> {
         let Some(its) = &found.column else {
             let in_schema = |own: Option<NamedSequence>| own.map(|own| (found.name.schema.clone(), own));
             let change = SequenceChange { before: in_schema(found.stored.clone()), after: in_schema(after) };
-            return self.apply(AddedCommand::Sequences(Box::new(change))).await;
+            return self.apply(Command::Sequences(Box::new(change))).await;
         };
         let replace = |_: &Table, change: &mut GenerationChange| {
             match (change.generation.sequence_mut(found.id), &after) {

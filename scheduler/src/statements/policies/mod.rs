@@ -5,9 +5,9 @@ pub(super) mod parse;
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_control::{
-    raft::submit::propose_any,
+    raft::submit::propose,
     state::{
-        AddedCommand, AnyCommand, AnyWrapper, ClusterState, DropBehavior, EVERYONE, TableName,
+        ClusterState, Command, DropBehavior, EVERYONE, TableName,
         definitions::Step,
         policies::{Policy, PolicyAction, PolicyChange, PolicyCommand, RowCondition},
     },
@@ -144,7 +144,7 @@ impl StatementContext {
         caller: &'a Caller,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let mut command = AnyCommand::from(AddedCommand::Policies(Box::new(change)));
+            let mut command = Command::Policies(Box::new(change));
             let step = Step::Apply(Box::new(command.clone()));
             // A refusal has its SQLSTATE here, which the log does not keep.
             state.clone().after_steps(std::slice::from_ref(&step), 0)?;
@@ -152,9 +152,9 @@ impl StatementContext {
                 return self.defer(step).boxed().await;
             }
             if caller.may_repeat() {
-                command = AnyWrapper::Named { request: asked_by(caller, 0), command: Box::new(command) }.into();
+                command = Command::Named { request: asked_by(caller, 0), command: Box::new(command) };
             }
-            propose_any(self.node(), command).await.map(drop)
+            propose(self.node(), command).await.map(drop)
         })
     }
 

@@ -5,9 +5,9 @@ pub(crate) mod parse;
 use std::collections::BTreeSet;
 
 use ancho_control::{
-    raft::submit::propose_any,
+    raft::submit::propose,
     state::{
-        AddedCommand, AnyCommand, AnyWrapper, ClusterState, Update, UserChange,
+        ClusterState, Command, Update, UserChange,
         definitions::Step,
         roles::{AccessChange, check_role_name},
     },
@@ -162,14 +162,14 @@ impl StatementContext {
             return Ok(());
         }
         state.after_access_changes(changes.clone(), 0)?;
-        let mut command = AnyCommand::from(AddedCommand::Access(changes));
+        let mut command = Command::Access(changes);
         if self.transaction().is_some() {
             return self.defer(Step::Apply(Box::new(command))).boxed().await;
         }
         if caller.may_repeat() {
-            command = AnyWrapper::Named { request: asked_by(caller, 0), command: Box::new(command) }.into();
+            command = Command::Named { request: asked_by(caller, 0), command: Box::new(command) };
         }
-        propose_any(self.node(), command).await.map(drop)
+        propose(self.node(), command).await.map(drop)
     }
 }
 

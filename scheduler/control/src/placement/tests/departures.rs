@@ -7,12 +7,12 @@ use crate::{
         departures::{expire, give_back, hand_over, is_borrowed, is_handing_over, may_hand_over, stop_matters},
         moves::{MovePlan, due},
     },
-    state::{AddedCommand, AnyCommand, AnyRequest, DepartureChange, MoveAction, MoveStep},
+    state::{Command, DepartureChange, MoveAction, MoveStep, Request},
 };
 
 fn change(state: &mut ClusterState, change: DepartureChange) {
-    let command = AnyCommand::Added(AddedCommand::Departures(change));
-    state.apply_any(AnyRequest { id: RequestId::new(), now_ms: 0, command }).outcome.unwrap();
+    let command = Command::Departures(change);
+    state.apply(Request { id: RequestId::new(), now_ms: 0, command }).outcome.unwrap();
     assert_eq!(violations(state), Vec::<String>::new());
 }
 

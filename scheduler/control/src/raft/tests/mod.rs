@@ -1,12 +1,12 @@
 //! Groups of schedulers on loopback: each node in a runtime of its own, so that dropping the runtime ends it the way
 //! a kill does, without a goodbye.
-mod added;
 mod elections;
 mod group;
 mod membership;
 mod refusals;
 mod snapshots;
 mod storage;
+mod submit;
 mod versions;
 
 use std::{

@@ -8,7 +8,7 @@ use super::*;
 use crate::{
     sessions::claims::{Claims, Correction},
     state::{
-        AddedCommand, AnyRequest, Command, DepartureChange, MoveAction, MoveStep, NewMove, Relieves, TableName,
+        Command, DepartureChange, MoveAction, MoveStep, NewMove, Relieves, Request, TableName,
         testing::{Cluster, id, new_table, write},
     },
 };
@@ -94,8 +94,8 @@ fn a_copy_becomes_urgent_when_its_source_stops() {
         told.assignment.unwrap().source.unwrap().version
     };
     assert_eq!(urgency(&cluster), 0);
-    let stop = AddedCommand::Departures(DepartureChange::Stop { executor: id("b"), incarnation: "1".into() });
-    cluster.0.apply_any(AnyRequest { id: RequestId::new(), now_ms: 0, command: stop.into() }).outcome.unwrap();
+    let stop = Command::Departures(DepartureChange::Stop { executor: id("b"), incarnation: "1".into() });
+    cluster.0.apply(Request { id: RequestId::new(), now_ms: 0, command: stop }).outcome.unwrap();
     assert_eq!(urgency(&cluster), 1);
 }
 

@@ -25,10 +25,8 @@ fn transaction(cluster: &mut Cluster, id: &str, statements: &[(u8, u8, u8)]) -> 
     let (mut steps, mut written) = (Vec::new(), BTreeMap::new());
     for &(kind, first, second) in statements {
         steps.push(match kind {
-            0 => Step::Apply(Box::new(Command::DropTable { name: name(first), if_exists: false }.into())),
-            1 => Step::Apply(Box::new(
-                Command::RenameTable { name: name(first), to: name(second), if_exists: false }.into(),
-            )),
+            0 => Step::Apply(Box::new(Command::DropTable { name: name(first), if_exists: false })),
+            1 => Step::Apply(Box::new(Command::RenameTable { name: name(first), to: name(second), if_exists: false })),
             _ => {
                 let pending = TableName { schema: schema.clone(), ..name(first) };
                 let table = cluster.create(NewTable { name: pending, ..new_table("t", 1, &["a"]) });
@@ -50,7 +48,7 @@ fn after(mut model: Model, steps: &[Step], parts: &[TransactionPart]) -> Model {
     for step in steps.iter().cloned() {
         match step {
             Step::Create { table, name, .. } => model.insert(name, (table, 0)),
-            Step::Apply(command) => match command.as_released().unwrap().clone() {
+            Step::Apply(command) => match *command {
                 Command::DropTable { name, .. } => model.remove(&name),
                 Command::RenameTable { name, to, .. } => model.remove(&name).and_then(|table| model.insert(to, table)),
                 other => panic!("{other:?}"),

@@ -22,8 +22,7 @@ pub use self::{
     history::{Point, Queue, Run, Span, Stamp},
 };
 use super::{
-    any::AnyCommand,
-    apply::{AnyApplied, Applied},
+    apply::Applied,
     cluster::{ClusterState, Table, TableName},
     command::{Command, Outcome},
     schemas::is_internal_schema,
@@ -127,14 +126,14 @@ impl ClusterState {
     }
 
     /// Executes a command, and keeps what it supersedes. `written`: it only changes rows of this table.
-    pub(super) fn execute_keeping(&mut self, command: AnyCommand, written: Option<TableId>, now_ms: u64) -> AnyApplied {
+    pub(super) fn execute_keeping(&mut self, command: Command, written: Option<TableId>, now_ms: u64) -> Applied {
         if self.cluster_version() < ClusterVersion::V3 {
-            return self.execute_any(command, now_ms);
+            return self.execute(command, now_ms);
         }
         // What these put in place does not follow from what was there.
-        let is_break = matches!(command.as_released(), Some(Command::Restore(_) | Command::AcceptLoss { .. }));
+        let is_break = matches!(command, Command::Restore(_) | Command::AcceptLoss { .. });
         let before = if is_break { Vec::new() } else { self.stored_tables(written) };
-        let outcome = self.execute_any(command, now_ms)?;
+        let outcome = self.execute(command, now_ms)?;
         for table in &before {
             self.queue_superseded(table);
         }

@@ -217,7 +217,7 @@ fn a_revocation_follows_a_replacement_that_its_transaction_renames() {
     cluster.ok(Command::ChangeObjects(Box::new(schema)));
     let table = cluster.create(NewTable { name: pending, ..new_table("t", 1, &["a"]) });
     let create = Step::Create { table, name: TableName::public("t"), or_replace: true, owner: None };
-    let steps = [create, Step::Apply(Box::new(rename("t", "u").into()))];
+    let steps = [create, Step::Apply(Box::new(rename("t", "u")))];
     cluster.0 = cluster.0.clone().after_steps(&steps, 77).unwrap();
     cluster.0.record_names(77);
     cluster.ok(grant(true, Privilege::Drop, &Securable::Table(TableName::public("u"))));

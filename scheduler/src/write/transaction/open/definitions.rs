@@ -6,7 +6,7 @@ use std::{
 };
 
 use ancho_control::state::{
-    AddedCommand, ClusterState, EnumChange, EnumType, Table,
+    ClusterState, Command, EnumChange, EnumType, Table,
     definitions::{Definitions, Displaced, Step, pending_schema},
 };
 use ancho_core::{
@@ -92,7 +92,7 @@ impl Inner {
         let check = |own: &Arc<EnumType>| {
             let same = || Some(EnumType::clone(own));
             let change = EnumChange { before: same(), after: same(), rewritten: BTreeSet::new() };
-            Step::Apply(Box::new(AddedCommand::Enums(Box::new(change)).into()))
+            Step::Apply(Box::new(Command::Enums(Box::new(change))))
         };
         used.into_iter().filter_map(|id| snapshot.enum_type(id)).map(check).collect()
     }
