@@ -50,7 +50,7 @@ pub(super) async fn follow(
 ) -> Result<Box<dyn ChangeStream>> {
     let (sender, events) = mpsc::channel(2);
     let (topic, kafka) = (remote.target(), Kafka::connect(remote).await?);
-    let (now, transaction_topic) = (Instant::now(), kafka.options.kafka.transaction_topic.clone());
+    let (now, transaction_topic) = (Instant::now(), kafka.options.transaction_topic.clone());
     let mut reader = Reader {
         kafka,
         remote: remote.clone(),

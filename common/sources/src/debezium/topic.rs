@@ -64,7 +64,7 @@ impl ChangeSource for Topic {
 
     async fn subscribe(&self, _subscriber: &str, _primary_key: &[String]) -> Result<InitialCopy> {
         let kafka = Kafka::connect(&self.remote).await?;
-        if let Some(metadata) = &kafka.options.kafka.transaction_topic {
+        if let Some(metadata) = &kafka.options.transaction_topic {
             kafka.partition_count(metadata).await?;
         }
         let partitions = kafka.partitions(self.remote.target(), 0).await?;

@@ -8,7 +8,7 @@ use std::{fmt, mem::ManuallyDrop, sync::Arc, time::Duration};
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::{Remote, debezium::TopicOptions},
+    source::remote::{Remote, debezium::KafkaOptions},
 };
 use futures::{FutureExt, future::BoxFuture};
 use krafka::{
@@ -39,7 +39,7 @@ pub(crate) const LATEST: i64 = -1;
 
 /// The connections to a Kafka cluster.
 pub(crate) struct Client {
-    pub(crate) options: TopicOptions,
+    pub(crate) options: KafkaOptions,
     client: krafka::Kafka,
     /// What one fetch returns of a partition. A larger batch comes alone.
     fetch_bytes: i32,
@@ -50,10 +50,10 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) async fn connect(remote: &Remote, fetch_bytes: i32) -> Result<Arc<Self>> {
-        let options = TopicOptions::resolve(remote)?;
+        let options = KafkaOptions::resolve(remote)?;
         let (security, relay) = security::of(&options).await?;
         let connected = call(|| {
-            let mut builder = krafka::Kafka::builder(options.kafka.servers.join(","))
+            let mut builder = krafka::Kafka::builder(options.servers.join(","))
                 .client_id("ancho")
                 .max_response_size(MAX_RESPONSE_BYTES)
                 .security(security.clone());
@@ -67,7 +67,7 @@ impl Client {
             Ok(client) => client,
             Err(error) => {
                 let error = relay.as_ref().and_then(Relay::take_failure).unwrap_or(error);
-                let mismatch = listener::mismatch(&options.kafka).boxed().await;
+                let mismatch = listener::mismatch(&options).boxed().await;
                 return Err(mismatch.unwrap_or(error).context("connecting to Kafka"));
             }
         };

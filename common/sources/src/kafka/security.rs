@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::debezium::{SaslMechanism, TopicOptions},
+    source::remote::debezium::{KafkaOptions, SaslMechanism},
 };
 use krafka::auth::{AuthConfig, ClientCredentials, OidcTokenProvider, TlsConfig};
 use rustls::{
@@ -16,14 +16,13 @@ use super::relay::Relay;
 use crate::tls::{Verify, client_config};
 
 /// The client's settings, and the relay through which it has to connect.
-pub(super) async fn of(options: &TopicOptions) -> Result<(AuthConfig, Option<Relay>)> {
-    let kafka = &options.kafka;
-    if !kafka.tls {
+pub(super) async fn of(options: &KafkaOptions) -> Result<(AuthConfig, Option<Relay>)> {
+    if !options.tls {
         return Ok((sasl(options)?, None));
     }
     // The client's own errors would quote a malformed file, which may hold a secret.
     let checked = any_host(options)?;
-    let mut tls = match (kafka.verifies_certificate, kafka.verifies_host, &kafka.root_certificate) {
+    let mut tls = match (options.verifies_certificate, options.verifies_host, &options.root_certificate) {
         (false, ..) => TlsConfig::insecure(),
         (true, false, _) => {
             let relay = Relay::start(checked).await?;
@@ -38,21 +37,20 @@ pub(super) async fn of(options: &TopicOptions) -> Result<(AuthConfig, Option<Rel
     Ok((sasl(options)?.with_tls(tls), None))
 }
 
-fn sasl(options: &TopicOptions) -> Result<AuthConfig> {
-    let kafka = &options.kafka;
-    Ok(match kafka.mechanism {
-        _ if !kafka.sasl => AuthConfig::plaintext(),
+fn sasl(options: &KafkaOptions) -> Result<AuthConfig> {
+    Ok(match options.mechanism {
+        _ if !options.sasl => AuthConfig::plaintext(),
         _ if options.oauth.is_used => AuthConfig::sasl_oauthbearer_provider(token_provider(options)?),
-        SaslMechanism::Plain => AuthConfig::sasl_plain(&kafka.username, &kafka.password),
-        SaslMechanism::ScramSha256 => AuthConfig::sasl_scram_sha256(&kafka.username, &kafka.password),
-        SaslMechanism::ScramSha512 => AuthConfig::sasl_scram_sha512(&kafka.username, &kafka.password),
+        SaslMechanism::Plain => AuthConfig::sasl_plain(&options.username, &options.password),
+        SaslMechanism::ScramSha256 => AuthConfig::sasl_scram_sha256(&options.username, &options.password),
+        SaslMechanism::ScramSha512 => AuthConfig::sasl_scram_sha512(&options.username, &options.password),
     })
 }
 
-fn token_provider(TopicOptions { kafka, oauth, .. }: &TopicOptions) -> Result<OidcTokenProvider> {
+fn token_provider(KafkaOptions { root_certificate, oauth, .. }: &KafkaOptions) -> Result<OidcTokenProvider> {
     let credentials = ClientCredentials::secret(&oauth.client_id, &oauth.client_secret);
     let mut provider = OidcTokenProvider::builder(&oauth.token_url).credentials(credentials).native_roots();
-    if let Some(path) = &kafka.root_certificate {
+    if let Some(path) = root_certificate {
         client_config(Verify::Full, Some(path))?;
         provider = provider.ca_cert(path);
     }
@@ -66,9 +64,9 @@ fn token_provider(TopicOptions { kafka, oauth, .. }: &TopicOptions) -> Result<Oi
 }
 
 /// TLS that does not check host names.
-fn any_host(options: &TopicOptions) -> Result<ClientConfig> {
-    let verify = if options.kafka.verifies_certificate { Verify::Ca } else { Verify::None };
-    let mut config = client_config(verify, options.kafka.root_certificate.as_deref())?;
+fn any_host(options: &KafkaOptions) -> Result<ClientConfig> {
+    let verify = if options.verifies_certificate { Verify::Ca } else { Verify::None };
+    let mut config = client_config(verify, options.root_certificate.as_deref())?;
     let (Some(certificate), Some(key)) = (&options.certificate, &options.key) else { return Ok(config) };
     let chain = CertificateDer::pem_slice_iter(&read(certificate)?).filter_map(|found| found.ok()).collect();
     let private = PrivateKeyDer::from_pem_slice(&read(key)?)

@@ -46,6 +46,17 @@ pub enum SaslMechanism {
     ScramSha512,
 }
 
+/// OAuth's client credentials grant.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct OAuth {
+    pub is_used: bool,
+    pub token_url: String,
+    pub client_id: String,
+    pub client_secret: String,
+    pub scope: Option<String>,
+    pub extensions: Vec<(String, String)>,
+}
+
 /// How to reach a topic, with secrets resolved.
 #[derive(Clone, PartialEq, Eq)]
 pub struct KafkaOptions {
@@ -62,6 +73,12 @@ pub struct KafkaOptions {
     pub password: String,
     /// The topic with Debezium's transaction metadata.
     pub transaction_topic: Option<String>,
+    /// The paths of the client's PEM files; both or neither.
+    pub certificate: Option<String>,
+    pub key: Option<String>,
+    pub oauth: OAuth,
+    /// Old and new names. The new name of a dropped column is empty.
+    pub renamed_columns: Vec<(String, String)>,
 }
 
 impl KafkaOptions {
@@ -70,7 +87,16 @@ impl KafkaOptions {
     /// # Errors
     /// A variable is not set or has a bad value, which is not quoted; or SASL lacks its credentials.
     pub fn resolve(remote: &Remote) -> Result<Self> {
-        TopicOptions::resolve(remote).map(|options| options.kafka)
+        Self::resolve_with(remote, &secret::lookup)
+    }
+
+    fn resolve_with(remote: &Remote, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
+        let mut options = Self::defaults();
+        for (key, value) in remote.params.iter().filter(|(key, _)| is_known(key)) {
+            let set = options.set(key, &value.resolve_with(lookup)?);
+            set.map_err(|message| Error::invalid(format!("`{key}`: {message}")))?;
+        }
+        options.conflict().map_or(Ok(options), |message| Err(Error::invalid(message)))
     }
 
     fn defaults() -> Self {
@@ -85,6 +111,10 @@ impl KafkaOptions {
             username: String::new(),
             password: String::new(),
             transaction_topic: None,
+            certificate: None,
+            key: None,
+            oauth: OAuth::default(),
+            renamed_columns: Vec::new(),
         }
     }
 
@@ -100,6 +130,7 @@ impl KafkaOptions {
                 ];
                 (self.sasl, self.tls) = one_of(value, &protocols)?;
             }
+            MECHANISM if value.eq_ignore_ascii_case("OAUTHBEARER") => self.oauth.is_used = true,
             MECHANISM => {
                 let mechanisms = [
                     ("PLAIN", SaslMechanism::Plain),
@@ -123,57 +154,6 @@ impl KafkaOptions {
                 check_topic(value)?;
                 self.transaction_topic = Some(value.to_owned());
             }
-            _ => return Err(format!("unknown key; expected {}, {}", PARAMS.join(", "), NEWER_PARAMS.join(", "))),
-        }
-        Ok(())
-    }
-}
-
-/// OAuth's client credentials grant.
-#[derive(Default)]
-pub struct OAuth {
-    pub is_used: bool,
-    pub token_url: String,
-    pub client_id: String,
-    pub client_secret: String,
-    pub scope: Option<String>,
-    pub extensions: Vec<(String, String)>,
-}
-
-/// [`KafkaOptions`], whose fields are released, and the later options.
-pub struct TopicOptions {
-    pub kafka: KafkaOptions,
-    /// The paths of the client's PEM files; both or neither.
-    pub certificate: Option<String>,
-    pub key: Option<String>,
-    pub oauth: OAuth,
-    /// Old and new names. The new name of a dropped column is empty.
-    pub renamed_columns: Vec<(String, String)>,
-}
-
-impl TopicOptions {
-    /// As [`KafkaOptions::resolve`].
-    pub fn resolve(remote: &Remote) -> Result<Self> {
-        Self::resolve_with(remote, &secret::lookup)
-    }
-
-    fn resolve_with(remote: &Remote, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
-        let mut options = Self::defaults();
-        for (key, value) in remote.params.iter().filter(|(key, _)| is_known(key)) {
-            let set = options.set(key, &value.resolve_with(lookup)?);
-            set.map_err(|message| Error::invalid(format!("`{key}`: {message}")))?;
-        }
-        options.conflict().map_or(Ok(options), |message| Err(Error::invalid(message)))
-    }
-
-    fn defaults() -> Self {
-        let (kafka, oauth) = (KafkaOptions::defaults(), OAuth::default());
-        Self { kafka, certificate: None, key: None, oauth, renamed_columns: Vec::new() }
-    }
-
-    fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
-        match key {
-            MECHANISM if value.eq_ignore_ascii_case("OAUTHBEARER") => self.oauth.is_used = true,
             CERTIFICATE => self.certificate = Some(value.to_owned()),
             KEY => self.key = Some(value.to_owned()),
             TOKEN_URL if !value.starts_with("https://") || value.contains('@') => {
@@ -185,23 +165,23 @@ impl TopicOptions {
             SCOPE => self.oauth.scope = Some(value.to_owned()),
             EXTENSIONS => self.oauth.extensions = pairs(value)?,
             RENAMED_COLUMNS => self.renamed_columns = pairs(value)?,
-            _ => self.kafka.set(key, value)?,
+            _ => return Err(format!("unknown key; expected {}, {}", PARAMS.join(", "), NEWER_PARAMS.join(", "))),
         }
         Ok(())
     }
 
     /// What is missing, or would have no effect.
     fn conflict(&self) -> Option<String> {
-        let Self { kafka, oauth, .. } = self;
+        let oauth = &self.oauth;
         let has_grant = [&oauth.token_url, &oauth.client_id, &oauth.client_secret].map(|value| !value.is_empty());
-        let uses_oauth = kafka.sasl && oauth.is_used;
-        Some(if kafka.servers.is_empty() {
+        let uses_oauth = self.sasl && oauth.is_used;
+        Some(if self.servers.is_empty() {
             format!("`{SERVERS}` is required")
-        } else if self.certificate.is_some() != self.key.is_some() || (self.key.is_some() && !kafka.tls) {
+        } else if self.certificate.is_some() != self.key.is_some() || (self.key.is_some() && !self.tls) {
             format!("a client certificate needs `{CERTIFICATE}`, `{KEY}`, and the protocol SSL or SASL_SSL")
         } else if has_grant != [uses_oauth; 3] {
             format!("OAuth needs SASL, `{MECHANISM}: OAUTHBEARER`, `{TOKEN_URL}`, `{CLIENT_ID}` and `{CLIENT_SECRET}`")
-        } else if kafka.sasl && !uses_oauth && (kafka.username.is_empty() || kafka.password.is_empty()) {
+        } else if self.sasl && !uses_oauth && (self.username.is_empty() || self.password.is_empty()) {
             "SASL needs `kafka_sasl_username` and `kafka_sasl_password`; for a broker without authentication, set \
              `kafka_security_protocol` to PLAINTEXT or SSL"
                 .to_owned()
@@ -235,8 +215,8 @@ pub(super) fn needs_version_3(remote: &Remote) -> bool {
 }
 
 pub(super) fn local_paths(remote: &Remote) -> Result<Vec<String>> {
-    let TopicOptions { kafka, certificate, key, .. } = TopicOptions::resolve(remote)?;
-    let own = [kafka.root_certificate, certificate, key].into_iter().flatten();
+    let KafkaOptions { root_certificate, certificate, key, .. } = KafkaOptions::resolve(remote)?;
+    let own = [root_certificate, certificate, key].into_iter().flatten();
     Ok(own.chain(schema_registry::local_paths(remote)?).collect())
 }
 
@@ -297,7 +277,7 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
             {
                 Err(format!("Avro needs `{registry}`"))
             }
-            text => TopicOptions::defaults().set(key, &text.unwrap_or_default()),
+            text => KafkaOptions::defaults().set(key, &text.unwrap_or_default()),
         });
         problems.extend(checked.err().map(|message| Problem { param: Some(key.clone()), message }));
     }
@@ -316,9 +296,7 @@ mod tests {
 
     #[test]
     fn the_default_is_scram_over_verified_tls() {
-        let resolve = |params: &[(&str, &str)]| {
-            TopicOptions::resolve_with(&remote(params), &|_| Some("s3".to_owned())).map(|options| options.kafka)
-        };
+        let resolve = |params: &[(&str, &str)]| KafkaOptions::resolve_with(&remote(params), &|_| Some("s3".to_owned()));
         assert!(resolve(&[(KEY, "k.pem")]).unwrap_err().message.contains(CERTIFICATE));
         assert!(resolve(&[(MECHANISM, "oauthbearer")]).unwrap_err().message.contains(TOKEN_URL));
         assert!(resolve(&[]).unwrap_err().message.contains("kafka_sasl_username"));
