@@ -10,7 +10,7 @@ use std::{
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    source::remote::postgres::{ConnectSettings, SslMode},
+    source::remote::postgres::{ConnectOptions, SslMode},
 };
 use postgres_protocol::escape::escape_literal;
 use rustls::ClientConfig;
@@ -84,11 +84,11 @@ impl Connection {
 }
 
 /// Connects and authenticates.
-pub(super) async fn connect(options: &ConnectSettings) -> Result<Connection> {
+pub(super) async fn connect(options: &ConnectOptions) -> Result<Connection> {
     ancho_core::compute::on_network(Box::pin(establish(options))).await
 }
 
-async fn establish(options: &ConnectSettings) -> Result<Connection> {
+async fn establish(options: &ConnectOptions) -> Result<Connection> {
     let mut config = Config::new();
     config
         .host(&options.host)
@@ -148,7 +148,7 @@ async fn establish(options: &ConnectSettings) -> Result<Connection> {
 }
 
 /// The TLS settings for the SSL mode. As in libpq, `require` verifies the authority if one is given.
-pub(super) fn tls_config(options: &ConnectSettings) -> Result<ClientConfig> {
+pub(super) fn tls_config(options: &ConnectOptions) -> Result<ClientConfig> {
     let root = options.root_certificate.as_deref();
     let verify = match options.ssl_mode {
         SslMode::VerifyFull => Verify::Full,
@@ -168,7 +168,7 @@ pub(super) fn no_reply(limit: Duration) -> Error {
     Error::unavailable(format!("PostgreSQL did not reply within {} s", limit.as_secs()))
 }
 
-fn connect_error(error: tokio_postgres::Error, options: &ConnectSettings) -> Error {
+fn connect_error(error: tokio_postgres::Error, options: &ConnectOptions) -> Error {
     let from_server = error.as_db_error().is_some();
     let mut error = of_client(error);
     if !from_server && error.kind == ErrorKind::Invalid {

@@ -3,7 +3,7 @@ use std::{pin::Pin, time::Duration};
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::{Remote, postgres::ConnectSettings},
+    source::remote::{Remote, postgres::ConnectOptions},
 };
 use arrow::{
     array::{RecordBatch, RecordBatchOptions},
@@ -53,7 +53,7 @@ impl Split {
 pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
     let split: Split =
         serde_json::from_slice(&split).map_err(|error| Error::internal(format!("decode a split: {error}")))?;
-    let mut connection = pool::for_split(&ConnectSettings::resolve(remote)?).await?;
+    let mut connection = pool::for_split(&ConnectOptions::resolve(remote)?).await?;
     connection.begin(Some(&split.snapshot)).await?;
     if split.prints {
         let settings = OUTPUT_SETTINGS.map(|(name, value)| format!("SET LOCAL {name} = '{value}'"));

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::{Remote, postgres::ConnectSettings},
+    source::remote::{Remote, postgres::ConnectOptions},
 };
 use ancho_macros::async_trait;
 use postgres_protocol::escape::escape_identifier;
@@ -18,10 +18,10 @@ use super::{
 use crate::discovery::{Findings, ListedTable, Listing, Obstacle, SourceCatalog};
 
 pub(crate) fn catalog(remote: &Remote) -> Result<Arc<dyn SourceCatalog>> {
-    Ok(Arc::new(Database(ConnectSettings::resolve(remote)?)))
+    Ok(Arc::new(Database(ConnectOptions::resolve(remote)?)))
 }
 
-struct Database(ConnectSettings);
+struct Database(ConnectOptions);
 
 impl Database {
     /// It takes no pooled connection, which would not prove the password.
@@ -180,7 +180,7 @@ struct Settings {
 
 impl Settings {
     /// A standby has no synchronous standbys of its own.
-    fn warning(&self, options: &ConnectSettings) -> Option<String> {
+    fn warning(&self, options: &ConnectOptions) -> Option<String> {
         let (host, port, application_name) = (&options.host, options.port, &options.application_name);
         (!self.is_standby && standby_names::includes(&self.standby_names, application_name)).then(|| {
             format!(

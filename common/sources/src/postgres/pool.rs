@@ -12,7 +12,7 @@ use std::{
 use ancho_core::{
     compute::network,
     error::{Error, Result},
-    source::remote::postgres::ConnectSettings,
+    source::remote::postgres::ConnectOptions,
 };
 use parking_lot::Mutex;
 use tokio::{
@@ -44,7 +44,7 @@ static POOLS: Mutex<Vec<Weak<Pool>>> = Mutex::new(Vec::new());
 
 #[derive(Debug)]
 struct Pool {
-    options: ConnectSettings,
+    options: ConnectOptions,
     /// Splits have a pool of their own, since the connections that hold their snapshots wait for them.
     reads_splits: bool,
     regular: Arc<Semaphore>,
@@ -69,16 +69,16 @@ pub(super) struct Pooled {
 }
 
 /// A connection for catalog queries, or to hold a snapshot.
-pub(super) async fn get(options: &ConnectSettings) -> Result<Pooled> {
+pub(super) async fn get(options: &ConnectOptions) -> Result<Pooled> {
     Box::pin(Pool::of(options, false).get()).await
 }
 
-pub(super) async fn for_split(options: &ConnectSettings) -> Result<Pooled> {
+pub(super) async fn for_split(options: &ConnectOptions) -> Result<Pooled> {
     Box::pin(Pool::of(options, true).get()).await
 }
 
 impl Pool {
-    fn of(options: &ConnectSettings, reads_splits: bool) -> Arc<Self> {
+    fn of(options: &ConnectOptions, reads_splits: bool) -> Arc<Self> {
         let mut pools = POOLS.lock();
         pools.retain(|pool| pool.strong_count() > 0);
         let fits = |pool: &Arc<Self>| pool.options == *options && pool.reads_splits == reads_splits;

@@ -6,7 +6,7 @@ use ancho_core::{
     source::remote::{
         Remote,
         mapping::{declared_type, sets_null},
-        postgres::ConnectSettings,
+        postgres::ConnectOptions,
     },
 };
 use ancho_exec::plan::source_scan::provider::{Aggregation, Output};
@@ -112,7 +112,7 @@ impl PostgresTable {
 
     /// `None` if the snapshot cannot see the table's rows.
     async fn pin(remote: &Remote, snapshot: Option<&str>) -> Result<Option<Self>> {
-        let options = ConnectSettings::resolve(remote)?;
+        let options = ConnectOptions::resolve(remote)?;
         let connection = pool::get(&options).await?;
         connection.begin(snapshot).await?;
         let description = describe(&connection, remote).await?;

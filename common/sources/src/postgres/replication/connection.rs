@@ -3,7 +3,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    source::remote::postgres::{ConnectSettings, SslMode},
+    source::remote::postgres::{ConnectOptions, SslMode},
     tls::server_end_point,
 };
 use bytes::{Buf, BytesMut};
@@ -108,7 +108,7 @@ pub(super) struct ReplicationConnection {
 
 impl ReplicationConnection {
     /// Connects and authenticates.
-    pub(super) async fn open(options: &ConnectSettings) -> Result<Self> {
+    pub(super) async fn open(options: &ConnectOptions) -> Result<Self> {
         let opening = Box::pin(async {
             let (socket, end_point) = open_socket(options).await?;
             let mut connection = Self { socket, input: BytesMut::new(), skipping: 0 };
@@ -226,7 +226,7 @@ impl ReplicationConnection {
         }
     }
 
-    async fn log_in(&mut self, options: &ConnectSettings, end_point: Option<Vec<u8>>) -> Result<()> {
+    async fn log_in(&mut self, options: &ConnectOptions, end_point: Option<Vec<u8>>) -> Result<()> {
         let mut parameters = vec![
             ("user", options.user.as_str()),
             ("database", options.database.as_str()),
@@ -295,7 +295,7 @@ impl ReplicationConnection {
 }
 
 /// The socket, and the hash of the server's certificate.
-async fn open_socket(options: &ConnectSettings) -> Result<(Box<dyn Socket>, Option<Vec<u8>>)> {
+async fn open_socket(options: &ConnectOptions) -> Result<(Box<dyn Socket>, Option<Vec<u8>>)> {
     let mut socket = TcpStream::connect((options.host.as_str(), options.port)).await.map_err(of_io)?;
     socket.set_nodelay(true).map_err(of_io)?;
     if options.ssl_mode == SslMode::Disable {

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::{Remote, mapping::has_native_types, postgres::ConnectSettings},
+    source::remote::{Remote, mapping::has_native_types, postgres::ConnectOptions},
 };
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 use serde_json::Value as Json;
@@ -149,12 +149,12 @@ impl Computed {
 
 /// A connection that is opened once there is something to compute.
 pub(super) struct Evaluator {
-    options: ConnectSettings,
+    options: ConnectOptions,
     server: Option<Server>,
 }
 
 impl Evaluator {
-    pub(super) fn new(options: &ConnectSettings) -> Self {
+    pub(super) fn new(options: &ConnectOptions) -> Self {
         Self { options: options.clone(), server: None }
     }
 
@@ -177,7 +177,7 @@ impl Evaluator {
     }
 }
 
-async fn connect(options: &ConnectSettings) -> Result<Server> {
+async fn connect(options: &ConnectOptions) -> Result<Server> {
     let server = Server::connect(options).await?;
     let settings = OUTPUT_SETTINGS.map(|(name, value)| format!("SET {name} = {}", escape_literal(value))).join("; ");
     server.run(&format!("{settings}; SET default_transaction_read_only = on")).await?;

@@ -10,7 +10,7 @@ use std::{
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    source::remote::postgres::{ConnectSettings, wants_event_triggers},
+    source::remote::postgres::{ConnectOptions, wants_event_triggers},
 };
 use tokio::{
     sync::Semaphore,
@@ -58,7 +58,7 @@ static TEMPORARY_SLOTS: Semaphore = Semaphore::const_new(1);
 
 pub(super) struct Joining {
     source: Replication,
-    pub options: ConnectSettings,
+    pub options: ConnectOptions,
     pub server: Server,
     pub own: Slot,
     pub shared: Slot,
@@ -76,7 +76,7 @@ struct Pinned {
 impl Joining {
     /// Checks all that can be checked before the source is changed. An empty key stands for the table's own, if any.
     pub(super) async fn new(source: &Replication, subscriber: &str, key: &[String]) -> Result<Self> {
-        let options = ConnectSettings::resolve(&source.remote)?;
+        let options = ConnectOptions::resolve(&source.remote)?;
         let (own, server) = (Slot::own(subscriber, &options)?, Server::checked(&options).await?);
         let (table, named) = (&source.table, options.publication.as_deref());
         let definition = definition::read(&server, table, named.unwrap_or_default()).await?;

@@ -31,7 +31,7 @@ use ancho_core::{
     error::{Error, ErrorKind, Result},
     source::remote::{
         Remote,
-        postgres::{ConnectSettings, table_name},
+        postgres::{ConnectOptions, table_name},
     },
 };
 use ancho_macros::async_trait;
@@ -74,7 +74,7 @@ struct Replication {
 #[async_trait]
 impl ChangeSource for Replication {
     fn group(&self) -> Option<String> {
-        let options = ConnectSettings::resolve(&self.remote).ok()?;
+        let options = ConnectOptions::resolve(&self.remote).ok()?;
         Some(format!("postgres://{}:{}/{}", options.host, options.port, options.database))
     }
 
@@ -95,7 +95,7 @@ impl ChangeSource for Replication {
         if !table.description().columns.iter().any(|column| column.generated) {
             return Ok(Arc::new(table));
         }
-        let options = ConnectSettings::resolve(&self.remote)?;
+        let options = ConnectOptions::resolve(&self.remote)?;
         let server = Server::checked(&options).await?;
         let definition =
             definition::read(&server, &self.table, options.publication.as_deref().unwrap_or_default()).await?;
@@ -130,12 +130,12 @@ impl ChangeSource for Replication {
     }
 
     async fn end_order(&self) -> Result<Option<u64>> {
-        let client = pool::get(&ConnectSettings::resolve(&self.remote)?).await?;
+        let client = pool::get(&ConnectOptions::resolve(&self.remote)?).await?;
         Ok(Some(server::end_of_log(&client).await?.0))
     }
 
     async fn held_bytes(&self, subscriber: &str) -> Result<Option<u64>> {
-        let options = ConnectSettings::resolve(&self.remote)?;
+        let options = ConnectOptions::resolve(&self.remote)?;
         let client = pool::get(&options).await?;
         let own = Slot::own(subscriber, &options)?.held_bytes(&client).await?;
         Ok(own.max(Slot::shared(subscriber, &self.remote, &options)?.held_bytes(&client).await?))
@@ -195,7 +195,7 @@ impl ChangeSource for Replication {
         let Some(server) = self.drop_own_slot(subscriber).await?.filter(|server| !server.is_too_old()) else {
             return Ok(());
         };
-        let slot = Slot::shared(subscriber, &self.remote, &ConnectSettings::resolve(&self.remote)?)?;
+        let slot = Slot::shared(subscriber, &self.remote, &ConnectOptions::resolve(&self.remote)?)?;
         slot.lock(&server).await?;
         let tables: Vec<String> = others().iter().map(|other| Ok(Self::new(other)?.table)).collect::<Result<_>>()?;
         if tables.is_empty() {
@@ -219,14 +219,14 @@ impl Replication {
     }
 
     async fn resolve(&self, subscriber: &str, position: &Position) -> Result<(Server, Slot, Token)> {
-        let (options, token) = (ConnectSettings::resolve(&self.remote)?, Token::parse(&position.token)?);
+        let (options, token) = (ConnectOptions::resolve(&self.remote)?, Token::parse(&position.token)?);
         let slot = Slot::of(&token, subscriber, &self.remote, &options)?;
         Ok((Server::checked(&options).await?, slot, token))
     }
 
     /// Guards the publications whose names match a regular expression.
     async fn guard_matching(&self, pattern: &str) -> Result<()> {
-        let options = ConnectSettings::resolve(&self.remote)?;
+        let options = ConnectOptions::resolve(&self.remote)?;
         let server = Server::connect(&options).await?;
         loop {
             let names = publication::in_use(&server, pattern).await?;
@@ -242,7 +242,7 @@ impl Replication {
 
     /// Returns the connection, unless the database was dropped, which takes its slots and publications with it.
     async fn drop_own_slot(&self, subscriber: &str) -> Result<Option<Server>> {
-        let options = ConnectSettings::resolve(&self.remote)?;
+        let options = ConnectOptions::resolve(&self.remote)?;
         let slot = Slot::own(subscriber, &options)?;
         match Server::connect(&options).await {
             Ok(server) => {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::postgres::ConnectSettings,
+    source::remote::postgres::ConnectOptions,
 };
 use ancho_macros::async_trait;
 use futures::{FutureExt, future::BoxFuture};
@@ -165,7 +165,7 @@ async fn release(follower: Follower) {
 }
 
 async fn drop_own_slot(follower: &Follower) -> Result<()> {
-    let options = ConnectSettings::resolve(&follower.remote)?;
+    let options = ConnectOptions::resolve(&follower.remote)?;
     let client = pool::get(&options).await?;
     Slot::own(&follower.subscriber, &options)?.remove(&client).await
 }

@@ -3,7 +3,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    source::remote::postgres::ConnectSettings,
+    source::remote::postgres::ConnectOptions,
 };
 use ancho_macros::async_trait;
 use futures::future::{BoxFuture, OptionFuture};
@@ -44,7 +44,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 type Verdicts = Result<Vec<(usize, Result<Fingerprint, Stop>)>>;
 
 struct Reader {
-    options: ConnectSettings,
+    options: ConnectOptions,
     slot: Slot,
     server: Arc<Server>,
     history: History,
@@ -67,7 +67,7 @@ struct Reader {
 
 pub(super) fn open(follower: Follower) -> BoxFuture<'static, Result<Box<dyn LogReader>>> {
     Box::pin(async move {
-        let options = ConnectSettings::resolve(&follower.remote)?;
+        let options = ConnectOptions::resolve(&follower.remote)?;
         let slot =
             Slot::of(&Token::parse(&follower.position.token)?, &follower.subscriber, &follower.remote, &options)?;
         let server = Arc::new(Server::checked(&options).await?);

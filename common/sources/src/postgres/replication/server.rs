@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::postgres::ConnectSettings,
+    source::remote::postgres::ConnectOptions,
 };
 use tokio::time::{sleep, timeout};
 use tokio_postgres::{Client, types::Type};
@@ -51,7 +51,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub(super) async fn connect(options: &ConnectSettings) -> Result<Self> {
+    pub(super) async fn connect(options: &ConnectOptions) -> Result<Self> {
         let client = Box::pin(connect(options)).await?;
         let row = timed(client.query_typed_one(SESSION, &[])).await?;
         let (version, is_standby) = (get(&row, 0)?, get(&row, 1)?);
@@ -59,7 +59,7 @@ impl Server {
     }
 
     /// Connects, and checks that the server can replicate logically.
-    pub(super) async fn checked(options: &ConnectSettings) -> Result<Self> {
+    pub(super) async fn checked(options: &ConnectOptions) -> Result<Self> {
         let server = Self::connect(options).await?;
         if server.is_too_old() {
             return Err(Error::unsupported("`refresh_mode: changes` needs PostgreSQL 14 or later"));

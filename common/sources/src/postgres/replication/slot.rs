@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::{Remote, postgres::ConnectSettings},
+    source::remote::{Remote, postgres::ConnectOptions},
 };
 use postgres_protocol::escape::escape_identifier;
 use sha2::{Digest, Sha256};
@@ -57,7 +57,7 @@ pub(super) struct Slot {
 }
 
 impl Slot {
-    pub(super) fn own(subscriber: &str, options: &ConnectSettings) -> Result<Self> {
+    pub(super) fn own(subscriber: &str, options: &ConnectOptions) -> Result<Self> {
         let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
         if !(1..=48).contains(&subscriber.len()) || !subscriber.bytes().all(allowed) {
             return Err(Error::invalid(format!("{subscriber:?} cannot name a replication slot")));
@@ -65,17 +65,17 @@ impl Slot {
         Ok(Self::named(subscriber.to_owned(), options))
     }
 
-    fn named(name: String, options: &ConnectSettings) -> Self {
+    fn named(name: String, options: &ConnectOptions) -> Self {
         let publication = options.publication.clone().unwrap_or_else(|| name.clone());
         Self { name, publication, owns_publication: options.publication.is_none() }
     }
 
-    pub(super) fn shared(subscriber: &str, remote: &Remote, options: &ConnectSettings) -> Result<Self> {
+    pub(super) fn shared(subscriber: &str, remote: &Remote, options: &ConnectOptions) -> Result<Self> {
         Ok(Self::named(shared_name(&Self::own(subscriber, options)?.name, remote), options))
     }
 
     /// The slot that a position belongs to.
-    pub(super) fn of(token: &Token, subscriber: &str, remote: &Remote, options: &ConnectSettings) -> Result<Self> {
+    pub(super) fn of(token: &Token, subscriber: &str, remote: &Remote, options: &ConnectOptions) -> Result<Self> {
         if token.is_shared() { Self::shared(subscriber, remote, options) } else { Self::own(subscriber, options) }
     }
 

@@ -9,7 +9,7 @@ mod unique;
 use ancho_core::{
     calendar::infinity,
     error::{Condition, Error, ErrorKind, Result},
-    source::remote::{Remote, mapping::has_native_types, postgres::ConnectSettings},
+    source::remote::{Remote, mapping::has_native_types, postgres::ConnectOptions},
 };
 use ancho_macros::async_trait;
 use arrow::array::RecordBatch;
@@ -52,7 +52,7 @@ struct Writer {
 }
 
 pub(crate) async fn open(remote: &Remote) -> Result<Box<dyn SourceWriter>> {
-    let connection = connect(&ConnectSettings::resolve(remote)?).await?;
+    let connection = connect(&ConnectOptions::resolve(remote)?).await?;
     let table = describe(&connection, remote).await?;
     let records = format!("{}.ancho_writes", escape_identifier(&table.namespace));
     let writer = Writer { connection, table, records, reads_infinity: has_native_types(remote) };

@@ -3,7 +3,7 @@ mod connection_string;
 #[cfg(test)]
 mod tests;
 
-use std::{fmt, ops::Deref, time::Duration};
+use std::{fmt, time::Duration};
 
 use super::{
     Problem, Remote,
@@ -61,71 +61,10 @@ pub struct ConnectOptions {
     pub max_connections: usize,
     /// An existing publication for the changes; `None` to create one.
     pub publication: Option<String>,
-}
-
-/// All settings of a connection. Released programs build [`ConnectOptions`], so that can get no more fields.
-#[derive(Clone, PartialEq, Eq)]
-pub struct ConnectSettings {
-    options: ConnectOptions,
     /// libpq's `options`, such as `-c search_path=shop`.
     pub server_options: Option<String>,
     /// The login must be SCRAM that is bound to the server's certificate.
     pub requires_channel_binding: bool,
-}
-
-impl ConnectSettings {
-    /// As [`ConnectOptions::resolve`].
-    pub fn resolve(remote: &Remote) -> Result<Self> {
-        Self::resolve_with(remote, &crate::table::source::secret::lookup)
-    }
-
-    fn resolve_with(remote: &Remote, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
-        let invalid = |key: &str, message: String| Error::invalid(format!("`{key}`: {message}"));
-        let mut all =
-            Self { options: ConnectOptions::defaults(), server_options: None, requires_channel_binding: false };
-        if let Some(text) = remote.params.get(CONNECTION_STRING) {
-            let settings = connection_string::parse(&text.resolve_with(lookup)?);
-            for (setting, value) in settings.map_err(|message| invalid(CONNECTION_STRING, message))? {
-                all.set(&setting, &value).map_err(|message| invalid(CONNECTION_STRING, message))?;
-            }
-        }
-        for (key, setting) in PARAMS {
-            if let Some(value) = remote.params.get(key) {
-                all.set(setting, &value.resolve_with(lookup)?).map_err(|message| invalid(key, message))?;
-            }
-        }
-        if all.database.is_empty() {
-            all.options.database.clone_from(&all.options.user);
-        }
-        if all.requires_channel_binding && all.ssl_mode == SslMode::Disable {
-            return Err(invalid(CONNECTION_STRING, "channel_binding=require needs TLS, which is disabled".to_owned()));
-        }
-        Ok(all)
-    }
-
-    fn set(&mut self, setting: &str, value: &str) -> Result<(), String> {
-        match (setting, value) {
-            ("options", _) if !value.contains('\0') => self.server_options = Some(value.to_owned()),
-            ("channel_binding", "disable" | "prefer" | "require") => self.requires_channel_binding = value == "require",
-            ("channel_binding", _) => return Err("channel_binding must be disable, prefer or require".to_owned()),
-            _ => self.options.set(setting, value)?,
-        }
-        Ok(())
-    }
-}
-
-impl Deref for ConnectSettings {
-    type Target = ConnectOptions;
-
-    fn deref(&self) -> &ConnectOptions {
-        &self.options
-    }
-}
-
-impl fmt::Debug for ConnectSettings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.options.fmt(f)
-    }
 }
 
 impl ConnectOptions {
@@ -134,7 +73,30 @@ impl ConnectOptions {
     /// # Errors
     /// A variable is not set, or has a bad value. The value is not quoted.
     pub fn resolve(remote: &Remote) -> Result<Self> {
-        Ok(ConnectSettings::resolve(remote)?.options)
+        Self::resolve_with(remote, &crate::table::source::secret::lookup)
+    }
+
+    fn resolve_with(remote: &Remote, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
+        let invalid = |key: &str, message: String| Error::invalid(format!("`{key}`: {message}"));
+        let mut options = Self::defaults();
+        if let Some(text) = remote.params.get(CONNECTION_STRING) {
+            let settings = connection_string::parse(&text.resolve_with(lookup)?);
+            for (setting, value) in settings.map_err(|message| invalid(CONNECTION_STRING, message))? {
+                options.set(&setting, &value).map_err(|message| invalid(CONNECTION_STRING, message))?;
+            }
+        }
+        for (key, setting) in PARAMS {
+            if let Some(value) = remote.params.get(key) {
+                options.set(setting, &value.resolve_with(lookup)?).map_err(|message| invalid(key, message))?;
+            }
+        }
+        if options.database.is_empty() {
+            options.database.clone_from(&options.user);
+        }
+        if options.requires_channel_binding && options.ssl_mode == SslMode::Disable {
+            return Err(invalid(CONNECTION_STRING, "channel_binding=require needs TLS, which is disabled".to_owned()));
+        }
+        Ok(options)
     }
 
     fn defaults() -> Self {
@@ -150,6 +112,8 @@ impl ConnectOptions {
             connect_timeout: Duration::from_secs(10),
             max_connections: 8,
             publication: None,
+            server_options: None,
+            requires_channel_binding: false,
         }
     }
 
@@ -183,6 +147,11 @@ impl ConnectOptions {
             }
             "publication" => self.publication = Some(value.to_owned()),
             "connections" => self.max_connections = number("the number of connections", 256)?.into(),
+            "options" => self.server_options = Some(value.to_owned()),
+            "channel_binding" if matches!(value, "disable" | "prefer" | "require") => {
+                self.requires_channel_binding = value == "require";
+            }
+            "channel_binding" => return Err("channel_binding must be disable, prefer or require".to_owned()),
             // The URLs of hosted services have these. Values that demand nothing are accepted.
             "gssencmode" if matches!(value, "disable" | "prefer") => {}
             "target_session_attrs" if matches!(value, "any" | "prefer-standby") => {}

@@ -9,7 +9,7 @@ fn remote(target: &str, params: &[(&str, &str)]) -> Remote {
 
 fn connecting(text: &str) -> Result<ConnectOptions> {
     let remote = remote("t", &[(CONNECTION_STRING, "${env:URL}"), ("pg_port", "6432")]);
-    Ok(ConnectSettings::resolve_with(&remote, &|_| Some(text.to_owned()))?.options)
+    ConnectOptions::resolve_with(&remote, &|_| Some(text.to_owned()))
 }
 
 #[test]
@@ -75,8 +75,7 @@ fn bad_parameters_are_named() {
 
 #[test]
 fn settings_of_hosted_services_are_accepted_or_named() {
-    let mut options =
-        ConnectSettings { options: ConnectOptions::defaults(), server_options: None, requires_channel_binding: false };
+    let mut options = ConnectOptions::defaults();
     for (setting, value) in [("channel_binding", "prefer"), ("gssencmode", "disable"), ("target_session_attrs", "any")]
     {
         assert_eq!(options.set(setting, value), Ok(()));
