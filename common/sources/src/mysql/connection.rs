@@ -1,14 +1,10 @@
 //! Connections to the server: over TCP only, read-only, and with a session that does not depend on its settings.
-use std::{net::IpAddr, ops::Deref, panic::AssertUnwindSafe, path::PathBuf, time::Duration};
+use std::{net::IpAddr, panic::AssertUnwindSafe, path::PathBuf, time::Duration};
 
 use ancho_core::{
     compute::on_network,
     error::{Error, Result, panic_text},
-    source::remote::{
-        Remote,
-        mapping::sets_null,
-        mysql::{ConnectOptions, SslMode, ZeroDates, is_verify_ca},
-    },
+    source::remote::mysql::{ConnectOptions, SslMode},
     tls::{crypto_provider, system_certificates},
 };
 use futures::FutureExt;
@@ -35,38 +31,12 @@ const ISOLATION: &str = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ
 
 const LOCK_WAIT_TIMEOUT: u16 = 1205;
 
-/// The options of a source, with what the released type has no field for.
-#[derive(Debug, Clone)]
-pub(super) struct Server {
-    options: ConnectOptions,
-    accepts_any_host: bool,
-}
-
-impl Server {
-    pub(super) fn resolve(remote: &Remote) -> Result<Self> {
-        let mut options = ConnectOptions::resolve(remote)?;
-        if sets_null(remote) {
-            options.zero_dates = ZeroDates::Null;
-        }
-        // The system's authorities sign for anybody, so they prove nothing without the host.
-        Ok(Self { accepts_any_host: options.root_certificate.is_some() && is_verify_ca(remote)?, options })
-    }
-}
-
-impl Deref for Server {
-    type Target = ConnectOptions;
-
-    fn deref(&self) -> &ConnectOptions {
-        &self.options
-    }
-}
-
 /// An open connection. Dropping it closes it at once.
 pub(super) struct Connection(Option<Conn>);
 
 impl Connection {
     /// Connects, authenticates and sets up the session.
-    pub(super) async fn open(options: &Server) -> Result<Self> {
+    pub(super) async fn open(options: &ConnectOptions) -> Result<Self> {
         // The driver panics if an account needs an authentication plugin that it was built without.
         let connecting = AssertUnwindSafe(on_network(Box::pin(establish(options)))).catch_unwind();
         let connected = match timeout(CONNECT_TIMEOUT, connecting).await {
@@ -128,7 +98,7 @@ fn no_reply(limit: Duration) -> Error {
 }
 
 /// No handler for `LOCAL INFILE` is set, so the server cannot ask for files.
-async fn establish(options: &Server) -> Result<Conn> {
+async fn establish(options: &ConnectOptions) -> Result<Conn> {
     let plain = OptsBuilder::default()
         .ip_or_hostname(options.host.clone())
         .tcp_port(options.port)
@@ -140,16 +110,17 @@ async fn establish(options: &Server) -> Result<Conn> {
         .max_allowed_packet(Some(MAX_PACKET));
     if options.ssl_mode != SslMode::Disabled {
         let ssl = ssl_options(options)?;
+        // The system's authorities sign for anybody, so they prove nothing without the host.
+        let accepts_any_host = options.ssl_mode == SslMode::VerifyCa && options.root_certificate.is_some();
         // The driver skips the host only if the error's text has this word. rustls now words it otherwise, but quotes
         // the host. A real host name is tried first, since a proxy may route by it.
         let any_host = ssl
             .clone()
             .with_danger_skip_domain_validation(true)
             .with_danger_tls_hostname_override(Some("NotValidForName"));
-        let first =
-            if options.accepts_any_host && options.host.parse::<IpAddr>().is_ok() { any_host.clone() } else { ssl };
+        let first = if accepts_any_host && options.host.parse::<IpAddr>().is_ok() { any_host.clone() } else { ssl };
         match Conn::new(plain.clone().ssl_opts(first)).await {
-            Err(error) if options.accepts_any_host && is_other_host(&error) => {
+            Err(error) if accepts_any_host && is_other_host(&error) => {
                 return Conn::new(plain.ssl_opts(any_host)).await.map_err(of_client);
             }
             Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer))

@@ -3,13 +3,13 @@ use std::sync::Arc;
 
 use ancho_core::{
     error::{ErrorKind, Result},
-    source::remote::Remote,
+    source::remote::{Remote, mysql::ConnectOptions},
 };
 use ancho_macros::async_trait;
 
 use super::{
     binlog::server::obstacles,
-    connection::{Connection, Server, text_at},
+    connection::{Connection, text_at},
     quote,
 };
 use crate::discovery::{ListedTable, Listing, Obstacle, SourceCatalog};
@@ -23,7 +23,7 @@ struct Catalog(Remote);
 #[async_trait]
 impl SourceCatalog for Catalog {
     async fn tables(&self) -> Result<Listing> {
-        let server = Server::resolve(&self.0)?;
+        let server = ConnectOptions::resolve(&self.0)?;
         let mut connection = Connection::open(&server).await?;
         let databases = match server.database {
             Some(_) => "= DATABASE()",
@@ -63,7 +63,7 @@ impl SourceCatalog for Catalog {
     }
 
     async fn check(&self) -> Result<Vec<Obstacle>> {
-        let server = Server::resolve(&self.0)?;
+        let server = ConnectOptions::resolve(&self.0)?;
         obstacles(&mut Connection::open(&server).await?, server.database.as_deref()).await
     }
 }

@@ -15,7 +15,7 @@ use mysql_async::{BinaryProtocol, QueryResult, Value, prelude::Queryable};
 
 use super::{
     column::ColumnBuilder,
-    connection::{Connection, Server, within},
+    connection::{Connection, within},
 };
 use crate::Batches;
 
@@ -25,7 +25,7 @@ const BATCH_BYTES: usize = 8 << 20;
 const ROW_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
-    let connection = Box::pin(Connection::open(&Server::resolve(remote)?)).await?;
+    let connection = Box::pin(Connection::open(&ConnectOptions::resolve(remote)?)).await?;
     run(connection, remote, split, schema, batch_rows).await
 }
 

@@ -3,7 +3,11 @@ use std::ops::RangeInclusive;
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::Remote,
+    source::remote::{
+        Remote,
+        mapping::sets_null,
+        mysql::{ConnectOptions, ZeroDates},
+    },
 };
 use ancho_exec::plan::source_scan::provider::Aggregation;
 use ancho_macros::async_trait;
@@ -13,7 +17,7 @@ use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 
 use super::{
     catalog::{Description, describe, indexes},
-    connection::{Connection, Server, text_at},
+    connection::{Connection, text_at},
     dialect::MysqlDialect,
     quote,
     types::MysqlType,
@@ -27,7 +31,7 @@ use crate::{
 
 #[derive(Debug)]
 pub(super) struct MysqlTable {
-    options: Server,
+    options: ConnectOptions,
     description: Description,
     schema: SchemaRef,
     /// `None` unless the user has asked for parallel reads and the table has rows.
@@ -43,7 +47,10 @@ struct Keys {
 
 impl MysqlTable {
     pub(super) async fn open(remote: &Remote) -> Result<Self> {
-        let options = Server::resolve(remote)?;
+        let mut options = ConnectOptions::resolve(remote)?;
+        if sets_null(remote) {
+            options.zero_dates = ZeroDates::Null;
+        }
         let mut connection = Box::pin(Connection::open(&options)).await?;
         let description = describe(&mut connection, remote).await?;
         let keys = if options.parallel_reads > 1 { Keys::read(&mut connection, &description).await? } else { None };

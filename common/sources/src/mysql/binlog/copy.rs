@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ancho_core::{
     error::{Error, Result},
-    source::remote::Remote,
+    source::remote::{Remote, mysql::ConnectOptions},
 };
 use ancho_macros::async_trait;
 use arrow::{compute::concat_batches, datatypes::SchemaRef};
@@ -31,10 +31,7 @@ use super::{
 use crate::{
     Batches,
     changes::{Event, Followed},
-    mysql::{
-        connection::{Connection, Server},
-        scan,
-    },
+    mysql::{connection::Connection, scan},
     table::{ScanRequest, SourceTable, SourceTableRef, UnsupportedColumn},
 };
 
@@ -88,7 +85,7 @@ pub(in crate::mysql) async fn read(
     batch_rows: usize,
 ) -> Result<Batches> {
     let Split { token, key } = serde_json::from_slice(&split).map_err(|error| Error::internal(error.to_string()))?;
-    let server = Server::resolve(remote)?;
+    let server = ConnectOptions::resolve(remote)?;
     let mut connection = Connection::open(&server).await?;
     let settings = Settings::read(&mut connection).await?;
     let definition = Definition::read(&mut connection, &settings, remote).await?;
@@ -128,7 +125,7 @@ pub(in crate::mysql) async fn read(
 
 /// The log between the position and the snapshot.
 struct Window {
-    server: Server,
+    server: ConnectOptions,
     decoder: Decoder,
     /// Not needed if the server is idle.
     feed: Option<Feed>,
@@ -187,7 +184,7 @@ impl Window {
 }
 
 /// Ends once DDL waits for the scan. All statements on the table then wait behind that, also this one.
-async fn blocks_ddl(server: Server, name: Name) -> Error {
+async fn blocks_ddl(server: ConnectOptions, name: Name) -> Error {
     loop {
         sleep(Duration::from_secs(1)).await;
         if let Ok(mut connection) = impatient(&server).await
@@ -200,7 +197,7 @@ async fn blocks_ddl(server: Server, name: Name) -> Error {
     }
 }
 
-async fn impatient(server: &Server) -> Result<Connection> {
+async fn impatient(server: &ConnectOptions) -> Result<Connection> {
     let mut connection = Connection::open(server).await?;
     connection.rows("SET lock_wait_timeout = 1".to_owned()).await?;
     Ok(connection)

@@ -4,7 +4,10 @@
 //! what came before.
 use std::time::Duration;
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    error::{Error, Result},
+    source::remote::mysql::ConnectOptions,
+};
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -15,21 +18,21 @@ use super::{
     server::{Settings, gtids, logged},
     xa::Prepared,
 };
-use crate::mysql::connection::{Connection, Server};
+use crate::mysql::connection::Connection;
 
 /// How many transactions each try goes back.
 const DEPTHS: [u64; 3] = [1 << 8, 1 << 13, 1 << 18];
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct Feed {
-    server: Server,
+    server: ConnectOptions,
     dump: Dump,
     search: Option<AbortOnDropHandle<Result<Prepared>>>,
 }
 
 impl Feed {
     /// Asks for all transactions but the `known` ones.
-    pub(super) async fn start(server: Server, connection: Connection, known: &GtidSet) -> Result<Self> {
+    pub(super) async fn start(server: ConnectOptions, connection: Connection, known: &GtidSet) -> Result<Self> {
         Ok(Self { server, dump: Dump::start(connection, known).await?, search: None })
     }
 
@@ -51,12 +54,12 @@ impl Feed {
     }
 }
 
-async fn search_in_time(server: Server, unknown: UnknownXa) -> Result<Prepared> {
+async fn search_in_time(server: ConnectOptions, unknown: UnknownXa) -> Result<Prepared> {
     timeout(SEARCH_TIMEOUT, Box::pin(look_back(server, unknown))).await.unwrap_or_else(|_| Ok(Prepared::default()))
 }
 
 /// The transactions that are open just before the commit; none if the unknown one is not among them.
-async fn look_back(server: Server, unknown: UnknownXa) -> Result<Prepared> {
+async fn look_back(server: ConnectOptions, unknown: UnknownXa) -> Result<Prepared> {
     let mut searched = GtidSet::default();
     for depth in DEPTHS {
         let mut connection = Connection::open(&server).await?;

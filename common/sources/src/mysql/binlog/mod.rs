@@ -28,7 +28,7 @@ use std::sync::{
 use ancho_core::{
     error::{Error, Result},
     release::ClusterVersion,
-    source::remote::Remote,
+    source::remote::{Remote, mysql::ConnectOptions},
 };
 use ancho_macros::async_trait;
 
@@ -39,10 +39,7 @@ use self::{
     position::BinlogToken,
     server::{Settings, gtids, obstacles},
 };
-use super::{
-    connection::{Connection, Server},
-    table::MysqlTable,
-};
+use super::{connection::Connection, table::MysqlTable};
 use crate::{
     changes::{
         ChangeSource, ChangeStream, Evolution, Followed, InitialCopy, Position,
@@ -64,7 +61,7 @@ struct Binlog {
 
 impl Binlog {
     async fn connect(&self) -> Result<Connection> {
-        Connection::open(&Server::resolve(&self.remote)?).await
+        Connection::open(&ConnectOptions::resolve(&self.remote)?).await
     }
 
     async fn definition(&self, connection: &mut Connection) -> Result<Definition> {
@@ -76,11 +73,11 @@ impl Binlog {
 #[async_trait]
 impl ChangeSource for Binlog {
     fn group(&self) -> Option<String> {
-        Server::resolve(&self.remote).ok().map(|server| format!("mysql://{}:{}", server.host, server.port))
+        ConnectOptions::resolve(&self.remote).ok().map(|server| format!("mysql://{}:{}", server.host, server.port))
     }
 
     fn log(&self, _: &str) -> Option<String> {
-        let server = Server::resolve(&self.remote).ok()?;
+        let server = ConnectOptions::resolve(&self.remote).ok()?;
         Some(format!("mysql://{}@{}:{}/{:?}", server.user, server.host, server.port, server.ssl_mode))
     }
 

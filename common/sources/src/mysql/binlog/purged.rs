@@ -2,12 +2,15 @@
 //! to `gtid_purged`, and the log shows nothing of it.
 use std::{mem, time::Duration};
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    error::{Error, Result},
+    source::remote::mysql::ConnectOptions,
+};
 use tokio::{sync::watch, time::sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{gtid::GtidSet, server::gtids};
-use crate::mysql::connection::{Connection, Server};
+use crate::mysql::connection::Connection;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 
@@ -19,7 +22,7 @@ pub(super) struct PurgedWatch {
 }
 
 impl PurgedWatch {
-    pub(super) fn start(server: Server) -> Self {
+    pub(super) fn start(server: ConnectOptions) -> Self {
         let (sender, purged) = watch::channel(GtidSet::default());
         Self { purged, missing: Missing::default(), _task: AbortOnDropHandle::new(tokio::spawn(poll(server, sender))) }
     }
@@ -38,7 +41,7 @@ impl PurgedWatch {
     }
 }
 
-async fn poll(server: Server, sender: watch::Sender<GtidSet>) {
+async fn poll(server: ConnectOptions, sender: watch::Sender<GtidSet>) {
     let mut kept = None;
     loop {
         sleep(INTERVAL).await;
@@ -50,7 +53,7 @@ async fn poll(server: Server, sender: watch::Sender<GtidSet>) {
 }
 
 /// Keeps the connection unless it fails.
-async fn ask(server: &Server, kept: &mut Option<Connection>) -> Result<GtidSet> {
+async fn ask(server: &ConnectOptions, kept: &mut Option<Connection>) -> Result<GtidSet> {
     let mut connection = match kept.take() {
         Some(connection) => connection,
         None => Connection::open(server).await?,

@@ -1,5 +1,8 @@
 //! The one reader of the log that the tables of a server share.
-use ancho_core::error::{Error, ErrorKind, Result};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    source::remote::mysql::ConnectOptions,
+};
 use ancho_macros::async_trait;
 use futures::future::BoxFuture;
 
@@ -17,13 +20,13 @@ use crate::{
         Event,
         shared_log::{Attached, Follower, LogReader},
     },
-    mysql::connection::{Connection, Server},
+    mysql::connection::Connection,
 };
 
 const BATCH_BYTES: usize = 1 << 20;
 
 struct Reader {
-    server: Server,
+    server: ConnectOptions,
     settings: Settings,
     /// It becomes `feed`, so positions are checked against the very server that sends the log.
     connection: Option<Connection>,
@@ -35,7 +38,7 @@ struct Reader {
 
 pub(super) fn open(follower: Follower) -> BoxFuture<'static, Result<Box<dyn LogReader>>> {
     Box::pin(async move {
-        let server = Server::resolve(&follower.remote)?;
+        let server = ConnectOptions::resolve(&follower.remote)?;
         let mut connection = Connection::open(&server).await?;
         let settings = Settings::read(&mut connection).await?;
         let (decoder, purged) = (Decoder::new(&settings), PurgedWatch::start(server.clone()));

@@ -38,6 +38,8 @@ pub enum SslMode {
     Preferred,
     /// Always, with a certificate that a trusted authority signed for the host.
     Required,
+    /// As `Required`, but with a root certificate it may be signed for any host.
+    VerifyCa,
 }
 
 /// What becomes of dates that no calendar has, such as `0000-00-00` and `2026-02-30`.
@@ -124,8 +126,8 @@ impl ConnectOptions {
             (PASSWORD, _) => self.password = unless_empty(),
             ("mysql_sslmode", "disabled") => self.ssl_mode = SslMode::Disabled,
             ("mysql_sslmode", "preferred") => self.ssl_mode = SslMode::Preferred,
-            // `is_verify_ca` tells them apart.
-            ("mysql_sslmode", "required" | "verify_ca" | "verify_identity") => self.ssl_mode = SslMode::Required,
+            ("mysql_sslmode", "required" | "verify_identity") => self.ssl_mode = SslMode::Required,
+            ("mysql_sslmode", "verify_ca") => self.ssl_mode = SslMode::VerifyCa,
             ("mysql_sslmode", _) => {
                 return Err("the SSL mode must be disabled, preferred, required, verify_ca or verify_identity".into());
             }
@@ -149,17 +151,6 @@ impl fmt::Debug for ConnectOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ConnectOptions").field("host", &self.host).field("port", &self.port).finish_non_exhaustive()
     }
-}
-
-/// Whether the SSL mode is `verify_ca`, for which the released [`SslMode`] has no variant.
-///
-/// # Errors
-/// A variable is not set.
-pub fn is_verify_ca(remote: &Remote) -> Result<bool> {
-    let param = |key: &str| remote.params.get(key).map(Secret::resolve).transpose();
-    let in_url = param(CONNECTION_STRING)?.and_then(|text| url_settings(&text).ok()).unwrap_or_default();
-    let in_url = in_url.into_iter().rfind(|(key, _)| *key == "mysql_sslmode").map(|(_, mode)| mode);
-    Ok(param("mysql_sslmode")?.or(in_url).is_some_and(|mode| mode.eq_ignore_ascii_case("verify_ca")))
 }
 
 pub(super) fn needs_version_3(remote: &Remote, refresh_mode: &str) -> bool {

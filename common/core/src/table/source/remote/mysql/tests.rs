@@ -29,6 +29,7 @@ fn keys_override_the_connection_string() {
     assert_eq!((options.database.as_deref(), options.password.as_deref()), (Some("shop"), Some("p@ss")));
     assert_eq!((options.ssl_mode, options.root_certificate.as_deref()), (SslMode::Preferred, Some("ca.pem")));
     assert!(!format!("{options:?}").contains("p@ss"));
+    assert_eq!(with_url(url, ("mysql_sslmode", "VERIFY_CA")).unwrap().ssl_mode, SslMode::VerifyCa);
     assert_eq!(with_url("mysql://localhost", ("mysql_time_zone", "UTC")).unwrap(), ConnectOptions::defaults());
 }
 
