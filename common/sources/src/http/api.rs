@@ -4,12 +4,9 @@ use std::{collections::HashSet, sync::Arc};
 use ancho_core::{
     clock::now_ms,
     error::{Error, Result},
-    source::{
-        json_path::JsonPath,
-        remote::{
-            Remote,
-            http::{Options, Request, json_path, pagination::Pagination},
-        },
+    source::remote::{
+        Remote,
+        http::{Options, Request, pagination::Pagination},
     },
 };
 use ancho_exec::plan::source_scan::source_error;
@@ -41,7 +38,7 @@ const MAX_BYTES: u64 = 256 << 20;
 
 /// See the module.
 #[derive(Debug, Clone)]
-pub struct Api(Arc<Options>, Pagination, Option<JsonPath>);
+pub struct Api(Arc<Options>);
 
 impl Api {
     /// It does not contact the server.
@@ -49,7 +46,7 @@ impl Api {
     /// # Errors
     /// `Invalid` if the parameters are wrong.
     pub fn of(remote: &Remote) -> Result<Self> {
-        Ok(Self(Arc::new(Options::of(remote)?), Pagination::of(remote), json_path(remote)))
+        Ok(Self(Arc::new(Options::of(remote)?)))
     }
 
     /// How many requests of one scan may run at once.
@@ -82,7 +79,7 @@ impl Api {
         let (mut batches, mut seen, mut bytes, mut count) = (Vec::new(), HashSet::new(), 0, 0);
         loop {
             let response = self.send(&client, &url, body).await?;
-            let next = match self.1 {
+            let next = match self.0.pagination {
                 Pagination::UpTo(_) => client.next_page(&response)?,
                 Pagination::Unstated if links::next(&response.headers).is_some() => {
                     tracing::warn!(
@@ -96,7 +93,7 @@ impl Api {
             bytes += response.body.size();
             let (status, content, now) = (response.status, response.body.into_bytes()?, now_ms());
             let is_past_end = !seen.is_empty() && content.is_empty();
-            let contents = match &self.2 {
+            let contents = match &self.0.json_path {
                 _ if is_past_end => Vec::new(),
                 Some(path) => rows::contents_at(&content, path)?,
                 None => rows::contents(&content, self.0.is_text)?,
@@ -116,7 +113,7 @@ impl Api {
             if seen.contains(&next) {
                 return Err(Error::invalid("the link to the next page leads back to an earlier page"));
             }
-            if Pagination::UpTo(seen.len()) == self.1 {
+            if Pagination::UpTo(seen.len()) == self.0.pagination {
                 return Err(Error::invalid(format!(
                     "the response has more than {} pages; raise `pagination_max_pages`, or set `pagination: disabled`",
                     seen.len()

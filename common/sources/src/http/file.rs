@@ -37,20 +37,16 @@ pub struct Part {
 }
 
 /// The file as it is now, and a store that has only it.
+/// It comes with a warning if the file is only a part of the answer.
 ///
 /// # Errors
 /// `Unavailable` if trying again may help; `NotFound`; `Invalid` if the server refuses the request.
-pub async fn open(remote: &Remote) -> Result<(Arc<dyn ObjectStore>, ObjectMeta)> {
-    open_with_warning(remote).await.map(|(store, meta, _)| (store, meta))
-}
-
-/// [`open`], with a warning if the file is only a part of the answer.
-pub async fn open_with_warning(remote: &Remote) -> Result<(Arc<dyn ObjectStore>, ObjectMeta, Option<&'static str>)> {
+pub async fn open(remote: &Remote) -> Result<(Arc<dyn ObjectStore>, ObjectMeta, Option<&'static str>)> {
     let options = Options::of(remote)?;
     let (store, has_next_page) =
         Box::pin(FileStore::open(&options)).await.map_err(|error| source_error(error.context(&remote.from)))?;
     let meta = store.meta.clone();
-    let warning = (has_next_page && Pagination::of(remote) != Pagination::Disabled).then_some(
+    let warning = (has_next_page && options.pagination != Pagination::Disabled).then_some(
         "the response links to a next page, and only the first is read; read it as an API with \
          `request_query_filters: enabled`, or accept that with `pagination: disabled`",
     );

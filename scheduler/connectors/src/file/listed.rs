@@ -32,7 +32,7 @@ impl Listing {
     /// As [`list`].
     pub async fn of(source: &SourceSpec) -> Result<Self> {
         if let Some(remote) = source.remote() {
-            let (store, file, warning) = ancho_sources::http::file::open_with_warning(remote).await?;
+            let (store, file, warning) = ancho_sources::http::file::open(remote).await?;
             return Ok(Self { source: Arc::new(source.clone()), store, files: vec![file], warning });
         }
         let store = open_store(source)?;

@@ -11,6 +11,7 @@ use std::{ops::RangeInclusive, time::Duration};
 use percent_encoding::percent_decode_str;
 use url::Url;
 
+use self::pagination::Pagination;
 pub use self::{
     headers::Headers,
     requests::{Request, RequestRules},
@@ -62,6 +63,7 @@ const API_KEYS: &[&str] = &[
 
 const PAGINATION: &str = "pagination";
 const MAX_PAGES: &str = "pagination_max_pages";
+const DEFAULT_MAX_PAGES: usize = 100;
 
 const LONGEST_TIME: Duration = Duration::from_secs(86_400);
 
@@ -92,6 +94,9 @@ pub struct Options {
     pub health_probe: Option<String>,
     /// `file_format: text`: a response is one row, even if it is a JSON array.
     pub is_text: bool,
+    /// Where the responses of an API have their rows.
+    pub json_path: Option<JsonPath>,
+    pub pagination: Pagination,
 }
 
 impl Options {
@@ -118,7 +123,7 @@ impl Options {
         if options.password.is_some() && options.username.is_none() {
             refuse("http_password", "it needs `http_username`, or a user name in the URL".to_owned());
         }
-        if options.is_text && json_path(remote).is_some() {
+        if options.is_text && options.json_path.is_some() {
             refuse(JSON_PATH, "with `file_format: text` a response is one row: remove one of them".to_owned());
         }
         if options.username.is_some() && options.headers.has("authorization") {
@@ -157,6 +162,8 @@ impl Options {
             max_concurrent_requests: 8,
             health_probe: None,
             is_text: false,
+            json_path: None,
+            pagination: Pagination::Unstated,
         })
     }
 
@@ -195,11 +202,16 @@ impl Options {
             "health_probe" => self.health_probe = Some(requests::decoded_path(text).map(|_| text.to_owned())?),
             "file_format" if ["auto", "json", "text"].contains(&text) => self.is_text = text == "text",
             "file_format" => return Err("with request filters, write `json` or `text`".to_owned()),
-            // `json_path` and `Pagination` read these, since the fields of this struct are released.
-            JSON_PATH => JsonPath::parse(text).map(drop)?,
-            PAGINATION if text == "auto" => {}
-            PAGINATION => switch(text).map(drop)?,
-            MAX_PAGES => number(text, 1..=100_000).map(drop)?,
+            JSON_PATH => self.json_path = Some(JsonPath::parse(text)?),
+            PAGINATION if text == "auto" || switch(text)? => self.pagination = Pagination::UpTo(DEFAULT_MAX_PAGES),
+            PAGINATION => self.pagination = Pagination::Disabled,
+            // The keys are sorted, so this comes after `pagination`.
+            MAX_PAGES => {
+                let most = number(text, 1..=100_000)?;
+                if self.pagination != Pagination::Disabled {
+                    self.pagination = Pagination::UpTo(most);
+                }
+            }
             "auth_token_url" => return Err("OAuth 2.0 is not supported: give a token in `http_headers`".to_owned()),
             _ => return Err("unknown parameter for an HTTP API".to_owned()),
         }
@@ -211,12 +223,6 @@ impl Options {
 #[must_use]
 pub fn problems(remote: &Remote) -> Vec<Problem> {
     Options::read(remote).err().unwrap_or_default()
-}
-
-/// Where the responses of an API have their rows.
-#[must_use]
-pub fn json_path(remote: &Remote) -> Option<JsonPath> {
-    JsonPath::parse(&as_written(remote.params.get(JSON_PATH)?)).ok()
 }
 
 /// The path of the URL, if the source is a file and not an API.

@@ -98,9 +98,9 @@ impl RemoteKind {
                 modes: &["full", "caching", "disabled"],
                 is_database: false,
                 problems: http::problems,
-                since: |remote, _| match http::json_path(remote) {
-                    Some(_) => ClusterVersion::V4,
-                    None => v3_if(Pagination::of(remote) != Pagination::Unstated),
+                since: |remote, _| match http::Options::of(remote) {
+                    Ok(options) if options.json_path.is_some() => ClusterVersion::V4,
+                    options => v3_if(options.is_ok_and(|options| options.pagination != Pagination::Unstated)),
                 },
                 is_ignored: |_| false,
                 local_paths: |remote| http::Options::of(remote)?.root_certificate.iter().map(Secret::resolve).collect(),
