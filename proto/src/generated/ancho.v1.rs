@@ -3752,6 +3752,20 @@ pub struct ScanNode {
     pub stream_of: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, repeated, tag = "13")]
     pub hash_columns: ::prost::alloc::vec::Vec<u64>,
+    /// Whether it reads the changes between two versions.
+    #[prost(bool, tag = "14")]
+    pub is_change: bool,
+    /// Pairs of a partition and its older version.
+    #[prost(uint64, repeated, tag = "15")]
+    pub since: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, repeated, tag = "16")]
+    pub netted_columns: ::prost::alloc::vec::Vec<u64>,
+    /// Empty, or the bucket column, the number of buckets and the version of the hash.
+    #[prost(uint64, repeated, tag = "17")]
+    pub layout: ::prost::alloc::vec::Vec<u64>,
+    /// Pairs of a partition and its bucket.
+    #[prost(uint64, repeated, tag = "18")]
+    pub buckets: ::prost::alloc::vec::Vec<u64>,
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3822,6 +3836,19 @@ pub struct WriteNode {
     /// As in the header of a stage.
     #[prost(uint64, tag = "11")]
     pub schema_version: u64,
+    /// The expression of each CHECK, and the error of its violation.
+    #[prost(bytes = "bytes", repeated, tag = "12")]
+    pub conditions: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(string, repeated, tag = "13")]
+    pub violations: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The columns whose values the sender lists.
+    #[prost(string, repeated, tag = "14")]
+    pub key_columns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The name of each generated column, and its expression.
+    #[prost(string, repeated, tag = "15")]
+    pub generated_columns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bytes = "bytes", repeated, tag = "16")]
+    pub generated_values: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3869,6 +3896,11 @@ pub struct SnapshotScanNode {
     pub streams: u64,
     #[prost(message, repeated, tag = "7")]
     pub parts: ::prost::alloc::vec::Vec<SnapshotScanPart>,
+    /// None, or one for each part.
+    #[prost(message, repeated, tag = "8")]
+    pub journals: ::prost::alloc::vec::Vec<PartitionSnapshot>,
+    #[prost(message, repeated, tag = "9")]
+    pub filters: ::prost::alloc::vec::Vec<StableScanFilter>,
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

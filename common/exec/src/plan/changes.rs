@@ -22,7 +22,7 @@ const CARRY_COLUMN: &str = "__ancho_carry";
 /// The form of [changes](WriteForm::Changes) that update some columns, which needs cluster version 4: the assigned columns, a
 /// marker, and then those that only a `CHECK` reads and that are not sent.
 ///
-/// It travels as its marker, since [`WriteForm`], a write's target and its messages are released and take nothing new.
+/// Owners tell it by its marker, in the batches that a scheduler of any plan version stages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateForm {
     assigned: usize,

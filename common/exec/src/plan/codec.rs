@@ -150,7 +150,17 @@ impl AnchoCodec {
             bucketed: node.by_bucket.then(|| to_usize(&node.hash_columns)).transpose()?,
         };
         let scan = CayenneScanExec::from_parts(TableId(node.table_id), node.table, schema, parts, self.host.clone())?;
-        ScanExtras::decode(bytes).map_err(malformed)?.add_to(scan)
+        if node.is_change {
+            let since = node.since.as_chunks().0.iter().map(|&[id, version]| (PartitionId(id), version)).collect();
+            return Ok(scan.with_changes(ChangeScan { since, columns: to_usize(&node.netted_columns)? }));
+        }
+        let [column, buckets, hash_version] = node.layout[..] else { return Ok(scan) };
+        Ok(scan.with_scan_buckets(ScanBuckets {
+            column: column as usize,
+            buckets: buckets as u32,
+            hash_version: hash_version as u32,
+            of_partitions: node.buckets.as_chunks().0.iter().map(|&[id, n]| (PartitionId(id), n as u32)).collect(),
+        }))
     }
 }
 
@@ -190,7 +200,7 @@ fn encode_scan(scan: &CayenneScanExec, converter: &dyn PhysicalProtoConverterExt
         .iter()
         .map(|e| Ok(converter.physical_expr_to_proto(e, &codec)?.encode_to_vec().into()))
         .collect::<Result<_>>()?;
-    let node = v1::ScanNode {
+    let mut node = v1::ScanNode {
         table_id: scan.source().table_id.0,
         table: scan.source().table.clone(),
         schema: schema::to_ipc(&scan.source().schema).into(),
@@ -214,57 +224,19 @@ fn encode_scan(scan: &CayenneScanExec, converter: &dyn PhysicalProtoConverterExt
         by_bucket: parts.stream_of.is_some(),
         stream_of: parts.stream_of.unwrap_or_default().iter().map(|s| *s as u64).collect(),
         hash_columns: parts.bucketed.unwrap_or_default().iter().map(|c| *c as u64).collect(),
+        ..v1::ScanNode::default()
     };
-    Ok([node.encode_to_vec(), ScanExtras::of(scan, &parts.partitions).encode_to_vec()].concat())
-}
-
-/// Further fields of [`v1::ScanNode`], whose released struct cannot grow.
-#[derive(Clone, PartialEq, prost::Message)]
-struct ScanExtras {
-    #[prost(bool, tag = "120")]
-    is_change: bool,
-    /// Pairs of a partition and its older version.
-    #[prost(uint64, repeated, tag = "121")]
-    since: Vec<u64>,
-    #[prost(uint64, repeated, tag = "122")]
-    netted_columns: Vec<u64>,
-    /// Empty, or the bucket column, the number of buckets and the version of the hash.
-    #[prost(uint64, repeated, tag = "123")]
-    layout: Vec<u64>,
-    /// Pairs of a partition and its bucket.
-    #[prost(uint64, repeated, tag = "124")]
-    buckets: Vec<u64>,
-}
-
-impl ScanExtras {
-    fn of(scan: &CayenneScanExec, partitions: &[ScanPartition]) -> Self {
-        let mut extras = Self::default();
-        if let Some(changes) = scan.changes() {
-            let since = |p: &ScanPartition| Some([p.partition.0, *changes.since.get(&p.partition)?]);
-            extras.is_change = true;
-            extras.since = partitions.iter().filter_map(since).flatten().collect();
-            extras.netted_columns = changes.columns.iter().map(|column| *column as u64).collect();
-        }
-        if let Some(known) = scan.scan_buckets() {
-            extras.layout = vec![known.column as u64, u64::from(known.buckets), u64::from(known.hash_version)];
-            extras.buckets = known.of_partitions.iter().flat_map(|(id, bucket)| [id.0, u64::from(*bucket)]).collect();
-        }
-        extras
+    if let Some(changes) = scan.changes() {
+        let since = |p: &ScanPartition| Some([p.partition.0, *changes.since.get(&p.partition)?]);
+        node.is_change = true;
+        node.since = parts.partitions.iter().filter_map(since).flatten().collect();
+        node.netted_columns = changes.columns.iter().map(|column| *column as u64).collect();
     }
-
-    fn add_to(self, scan: CayenneScanExec) -> Result<CayenneScanExec> {
-        if self.is_change {
-            let since = self.since.as_chunks().0.iter().map(|&[id, version]| (PartitionId(id), version)).collect();
-            return Ok(scan.with_changes(ChangeScan { since, columns: to_usize(&self.netted_columns)? }));
-        }
-        let [column, buckets, hash_version] = self.layout[..] else { return Ok(scan) };
-        Ok(scan.with_scan_buckets(ScanBuckets {
-            column: column as usize,
-            buckets: buckets as u32,
-            hash_version: hash_version as u32,
-            of_partitions: self.buckets.as_chunks().0.iter().map(|&[id, n]| (PartitionId(id), n as u32)).collect(),
-        }))
+    if let Some(known) = scan.scan_buckets() {
+        node.layout = vec![known.column as u64, u64::from(known.buckets), u64::from(known.hash_version)];
+        node.buckets = known.of_partitions.iter().flat_map(|(id, bucket)| [id.0, u64::from(*bucket)]).collect();
     }
+    Ok(node.encode_to_vec())
 }
 
 fn encode_snapshot(scan: &SnapshotScanExec) -> Result<Vec<u8>> {
@@ -290,20 +262,10 @@ fn encode_snapshot(scan: &SnapshotScanExec) -> Result<Vec<u8>> {
         projection: scan.projection().iter().map(|i| *i as u64).collect(),
         streams: scan.streams() as u64,
         parts: source.parts.iter().map(part).collect(),
+        journals: source.parts.iter().filter_map(|part| scan.journal(part)).collect(),
+        filters: scan.inner.filters.clone(),
     };
-    let journals = source.parts.iter().filter_map(|part| scan.journal(part)).collect();
-    Ok([node.encode_to_vec(), SnapshotExtras { journals, filters: scan.inner.filters.clone() }.encode_to_vec()]
-        .concat())
-}
-
-/// Further fields of [`v1::SnapshotScanNode`], whose released struct cannot grow.
-#[derive(Clone, PartialEq, prost::Message)]
-struct SnapshotExtras {
-    /// None, or one for each part.
-    #[prost(message, repeated, tag = "100")]
-    journals: Vec<v1::PartitionSnapshot>,
-    #[prost(message, repeated, tag = "101")]
-    filters: Vec<v1::StableScanFilter>,
+    Ok(node.encode_to_vec())
 }
 
 fn decode_snapshot(bytes: &[u8]) -> Result<Arc<dyn ExecutionPlan>> {
@@ -327,14 +289,13 @@ fn decode_snapshot(bytes: &[u8]) -> Result<Arc<dyn ExecutionPlan>> {
         parts: Vec::new(),
     };
     let (projection, streams) = (to_usize(&node.projection)?, to_usize(&[node.streams])?[0]);
-    let SnapshotExtras { journals, filters } = SnapshotExtras::decode(bytes).map_err(malformed)?;
-    let journals = Arc::new(parts.iter().map(|part| part.partition).zip(journals).collect());
+    let journals = Arc::new(parts.iter().map(|part| part.partition).zip(node.journals).collect());
     let scan = SnapshotScanExec::try_new(Arc::new(source), Some(projection), streams)?;
-    Ok(Arc::new(scan.with_journals(journals).with_filters(filters).variant_of(parts)))
+    Ok(Arc::new(scan.with_journals(journals).with_filters(node.filters).variant_of(parts)))
 }
 
-pub(super) fn encode_target(target: &WriteTarget) -> Vec<u8> {
-    v1::WriteNode {
+pub(super) fn encode_target(target: &WriteTarget, checks: &RowChecks) -> Result<Vec<u8>> {
+    let node = v1::WriteNode {
         write_id: target.write_id.to_string(),
         table_id: target.table_id.0,
         table: target.table.clone(),
@@ -346,30 +307,33 @@ pub(super) fn encode_target(target: &WriteTarget) -> Vec<u8> {
         form: target.form.number(),
         key_rule: target.key_rule.number(),
         schema_version: target.schema_version,
-    }
-    .encode_to_vec()
+        ..checks.encode(&target.schema)?
+    };
+    Ok(node.encode_to_vec())
 }
 
-pub(super) fn decode_target(bytes: &[u8]) -> Result<WriteTarget> {
+pub(super) fn decode_target(bytes: &[u8]) -> Result<(WriteTarget, RowChecks)> {
     let node = v1::WriteNode::decode(bytes).map_err(malformed)?;
-    Ok(WriteTarget {
+    let schema = schema::from_ipc(&node.schema)?;
+    let checks = RowChecks::decode(&node, &schema)?;
+    let target = WriteTarget {
         write_id: WriteId::parse(&node.write_id).map_err(|e| DataFusionError::Internal(e.to_string()))?,
         table_id: TableId(node.table_id),
         table: node.table,
-        schema: schema::from_ipc(&node.schema)?,
+        schema,
         schema_version: node.schema_version,
         partition_spec: PartitionSpec { expressions: node.partition_by, hash_version: node.hash_version },
         overwrite: node.overwrite,
         form: WriteForm::from_number(node.form)?,
         key_rule: KeyRule::from_number(node.key_rule)?,
         routes: node.routes.iter().map(Route::from_proto).collect::<ancho_core::error::Result<_>>()?,
-    })
+    };
+    Ok((target, checks))
 }
 
 fn decode_write(bytes: &[u8], inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
-    let target = decode_target(bytes)?;
-    let checks = Arc::new(RowChecks::decode(bytes, &target.schema)?);
-    Ok(Arc::new(PartitionWriteExec::checked(only_input(inputs)?, Arc::new(target), checks)?))
+    let (target, checks) = decode_target(bytes)?;
+    Ok(Arc::new(PartitionWriteExec::checked(only_input(inputs)?, Arc::new(target), Arc::new(checks))?))
 }
 
 /// Its indexes follow as JSON, if it has any.
@@ -455,7 +419,7 @@ impl PhysicalExtensionCodec for AnchoCodec {
         } else if let Some(table) = node.downcast_ref::<SmallTableExec>() {
             (SMALL_TABLE, table.encode(converter)?)
         } else if let Some(write) = node.downcast_ref::<PartitionWriteExec>() {
-            (WRITE, [encode_target(write.target()), write.checks.encode(&write.target().schema)?].concat())
+            (WRITE, encode_target(write.target(), &write.checks)?)
         } else if let Some(write) = node.downcast_ref::<FileWriteExec>() {
             (FILE_WRITE, write.encode()?)
         } else if let Some(paced) = node.downcast_ref::<PacedExec>() {

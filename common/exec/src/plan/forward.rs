@@ -31,7 +31,7 @@ pub fn request(
     (caller, url): (&str, &str),
 ) -> Result<ForwardRequest> {
     let ipc = ipc_stream(batches, is_on_other_host(caller, url))?;
-    let write = [encode_target(target), checks.encode(&target.schema)?].concat();
+    let write = encode_target(target, checks)?;
     Ok(ForwardRequest { plan_key: plan_key(), write: write.into(), ipc: ipc.into() })
 }
 
@@ -40,9 +40,7 @@ pub fn write_of(request: &ForwardRequest) -> Result<(WriteTarget, RowChecks)> {
     if request.plan_key != plan_key() {
         return Err(Error::unsupported("rows were forwarded by another release"));
     }
-    let target = decode_target(&request.write)?;
-    let checks = RowChecks::decode(&request.write, &target.schema)?;
-    Ok((target, checks))
+    Ok(decode_target(&request.write)?)
 }
 
 /// The executor's report.

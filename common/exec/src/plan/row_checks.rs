@@ -8,6 +8,7 @@ use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
     ipc::read_batch,
 };
+use ancho_proto::v1::WriteNode;
 use ancho_semantics::sealed::{decode_expr, encode_expr};
 use arrow::{
     array::{AsArray, RecordBatch},
@@ -16,7 +17,6 @@ use arrow::{
     error::ArrowError,
 };
 use datafusion::{execution::TaskContext, physical_expr::PhysicalExpr};
-use prost::Message;
 
 pub use self::generated::GeneratedColumns;
 use super::stable_scan::wire::to_ipc;
@@ -36,21 +36,6 @@ pub struct RowChecks {
     pub conditions: Vec<(Arc<dyn PhysicalExpr>, String)>,
     /// The columns whose values are listed.
     pub key_columns: Vec<usize>,
-}
-
-/// Further fields of the message `WriteNode`, whose released struct cannot grow.
-#[derive(Clone, PartialEq, Message)]
-struct Wire {
-    #[prost(bytes = "vec", repeated, tag = "140")]
-    conditions: Vec<Vec<u8>>,
-    #[prost(string, repeated, tag = "141")]
-    violations: Vec<String>,
-    #[prost(string, repeated, tag = "142")]
-    key_columns: Vec<String>,
-    #[prost(string, repeated, tag = "143")]
-    generated_columns: Vec<String>,
-    #[prost(bytes = "vec", repeated, tag = "144")]
-    generated_values: Vec<Vec<u8>>,
 }
 
 impl RowChecks {
@@ -78,34 +63,34 @@ impl RowChecks {
     /// Whether a plan can carry all expressions.
     #[must_use]
     pub fn can_be_sent(&self, table: &Schema) -> bool {
-        self.encode(table).and_then(|bytes| Self::decode(&bytes, table)).is_ok()
+        self.encode(table).and_then(|node| Self::decode(&node, table)).is_ok()
     }
 
-    pub(super) fn encode(&self, table: &Schema) -> Result<Vec<u8>> {
+    /// A node that has only the fields of the checks.
+    pub(super) fn encode(&self, table: &Schema) -> Result<WriteNode> {
         let key_columns = self.key_columns.iter().map(|column| table.field(*column).name().clone()).collect();
-        let mut wire = Wire { key_columns, ..Wire::default() };
+        let mut node = WriteNode { key_columns, ..WriteNode::default() };
         for (condition, violation) in &self.conditions {
-            wire.conditions.push(encode_expr(condition)?);
-            wire.violations.push(violation.clone());
+            node.conditions.push(encode_expr(condition)?.into());
+            node.violations.push(violation.clone());
         }
         for (column, value) in &self.generated.0 {
-            wire.generated_columns.push(table.field(*column).name().clone());
-            wire.generated_values.push(encode_expr(value)?);
+            node.generated_columns.push(table.field(*column).name().clone());
+            node.generated_values.push(encode_expr(value)?.into());
         }
-        Ok(wire.encode_to_vec())
+        Ok(node)
     }
 
-    pub(super) fn decode(bytes: &[u8], table: &Schema) -> Result<Self> {
-        let wire = Wire::decode(bytes).map_err(|e| Error::internal(format!("the checks of a write: {e}")))?;
+    pub(super) fn decode(node: &WriteNode, table: &Schema) -> Result<Self> {
         let mut conditions = Vec::new();
-        for (condition, violation) in wire.conditions.iter().zip(wire.violations) {
-            conditions.push((decode_expr(condition, table, &DEFAULTS)?, violation));
+        for (condition, violation) in node.conditions.iter().zip(&node.violations) {
+            conditions.push((decode_expr(condition, table, &DEFAULTS)?, violation.clone()));
         }
         let mut generated = GeneratedColumns::default();
-        for (name, value) in wire.generated_columns.iter().zip(&wire.generated_values) {
+        for (name, value) in node.generated_columns.iter().zip(&node.generated_values) {
             generated.0.push((table.index_of(name).map_err(malformed)?, decode_expr(value, table, &DEFAULTS)?));
         }
-        let key_columns = wire.key_columns.iter().map(|name| table.index_of(name).map_err(malformed));
+        let key_columns = node.key_columns.iter().map(|name| table.index_of(name).map_err(malformed));
         Ok(Self { generated, conditions, key_columns: key_columns.collect::<Result<_>>()? })
     }
 }
