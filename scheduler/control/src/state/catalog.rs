@@ -139,7 +139,7 @@ impl TablesChange {
                 for (_, dropped) in self.dropped_partitions.iter().filter(|(home, _)| *home == table.id) {
                     partitions.remove(dropped);
                 }
-                partitions.append(&mut table.partitions);
+                partitions.extend(table.partitions.iter().map(|(id, partition)| (*id, partition.clone())));
                 table.partitions = partitions;
             }
             tables.insert(table.id, Arc::new(table));

@@ -111,13 +111,6 @@ pub struct ClusterState {
     pub(crate) drafts: BTreeMap<TableId, Arc<super::drafts::Draft>>,
 }
 
-// Not for all maps: a second `PartialEq` keeps `map == iterator.collect()` from being inferred.
-impl PartialEq<SharedMap<ExecutorId, Executor>> for BTreeMap<ExecutorId, Executor> {
-    fn eq(&self, other: &SharedMap<ExecutorId, Executor>) -> bool {
-        *other == *self
-    }
-}
-
 /// A table's full name. Names are compared as written; SQL folds unquoted ones to lower case before they get here.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TableName {

@@ -135,7 +135,7 @@ pub use replicas::ReplicaChange;
 pub use restore::Relocation;
 pub use restore::{Restore, RestoreReport};
 pub use schemas::{ObjectChange, SchemaLease, TEMPORARY_SCHEMA, is_internal_schema, is_temporary_schema};
-pub use shared_map::{MapEntry, OccupiedEntry, SharedMap, VacantEntry};
+pub use shared_map::SharedMap;
 pub use snapshots::{Dropped, LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};
 pub use tables::MAX_NAME_BYTES;
 pub use users::{ApiKey, MAX_USER_NAME_BYTES, MAX_USERS, Update, User, UserChange};

@@ -1,6 +1,5 @@
 //! The partitions of a table, with the indexes that spare a walk over all of them.
 use std::{
-    collections::{BTreeMap, btree_map},
     fmt,
     ops::{Deref, DerefMut},
     sync::{Arc, OnceLock},
@@ -68,7 +67,7 @@ impl Indexes {
     }
 
     fn set_owned(&mut self, owner: &ExecutorId, id: PartitionId, owned: bool) {
-        let ids = self.by_owner.entry(owner.clone()).or_default();
+        let ids = self.by_owner.get_or_insert_with(owner.clone(), Ids::new);
         set(ids, id, owned);
         if ids.is_empty() {
             self.by_owner.remove(owner);
@@ -111,16 +110,6 @@ impl Partitions {
             indexes.replace(*id, former.as_ref(), None);
         }
         former
-    }
-
-    /// The ids, in order.
-    pub fn into_keys(self) -> btree_map::IntoKeys<PartitionId, Partition> {
-        self.by_id.into_keys()
-    }
-
-    /// The partitions, by id.
-    pub fn into_values(self) -> btree_map::IntoValues<PartitionId, Partition> {
-        self.by_id.into_values()
     }
 
     /// Changes a partition, if it is there.
@@ -219,18 +208,6 @@ impl PartialEq for Partitions {
     }
 }
 
-impl PartialEq<BTreeMap<PartitionId, Partition>> for Partitions {
-    fn eq(&self, other: &BTreeMap<PartitionId, Partition>) -> bool {
-        self.by_id == *other
-    }
-}
-
-impl PartialEq<Partitions> for BTreeMap<PartitionId, Partition> {
-    fn eq(&self, other: &Partitions) -> bool {
-        other.by_id == *self
-    }
-}
-
 impl fmt::Debug for Partitions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.by_id, f)
@@ -246,24 +223,6 @@ impl<'a> IntoIterator for &'a Partitions {
     }
 }
 
-impl<'a> IntoIterator for &'a mut Partitions {
-    type Item = (&'a PartitionId, &'a mut Partition);
-    type IntoIter = std::vec::IntoIter<Self::Item>;
-
-    fn into_iter(self) -> Self::IntoIter {
-        self.iter_mut()
-    }
-}
-
-impl IntoIterator for Partitions {
-    type Item = (PartitionId, Partition);
-    type IntoIter = btree_map::IntoIter<PartitionId, Partition>;
-
-    fn into_iter(self) -> Self::IntoIter {
-        self.by_id.into_iter()
-    }
-}
-
 impl Extend<(PartitionId, Partition)> for Partitions {
     fn extend<I: IntoIterator<Item = (PartitionId, Partition)>>(&mut self, partitions: I) {
         for (id, partition) in partitions {
@@ -272,21 +231,9 @@ impl Extend<(PartitionId, Partition)> for Partitions {
     }
 }
 
-impl From<Partitions> for BTreeMap<PartitionId, Partition> {
-    fn from(partitions: Partitions) -> Self {
-        partitions.by_id.into()
-    }
-}
-
 impl FromIterator<(PartitionId, Partition)> for Partitions {
     fn from_iter<I: IntoIterator<Item = (PartitionId, Partition)>>(partitions: I) -> Self {
         Self { by_id: partitions.into_iter().collect(), indexes: OnceLock::new() }
-    }
-}
-
-impl From<BTreeMap<PartitionId, Partition>> for Partitions {
-    fn from(partitions: BTreeMap<PartitionId, Partition>) -> Self {
-        partitions.into_iter().collect()
     }
 }
 

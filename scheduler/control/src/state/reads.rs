@@ -111,6 +111,6 @@ impl ClusterState {
         let Some(partitions) = &read.partitions else { return false };
         let later = (Bound::Excluded(read.newest_partition), Bound::Unbounded);
         partitions.iter().all(|part| table.partitions.get(&part.partition).is_some_and(|p| p.version == part.version))
-            && table.partitions.range::<PartitionId, _>(later).all(|(_, partition)| partition.version == 0)
+            && table.partitions.range(later).all(|(_, partition)| partition.version == 0)
     }
 }

@@ -126,7 +126,7 @@ impl Written {
         let number =
             self.chunks.iter().next_back().map_or(0, |(number, chunk)| number + u64::from(chunk.len() >= CHUNK));
         self.index.insert(Arc::from(request.as_str()), number);
-        self.chunks.entry(number).or_default().insert(request, record);
+        self.chunks.get_or_insert_with(number, Chunk::new).insert(request, record);
         let Some((&number, oldest)) = self.chunks.iter().next() else { return };
         let others = self.index.len().saturating_sub(oldest.len());
         let is_recent = |record: &WrittenRecord| now_ms.saturating_sub(record.at_ms) < KEEP_MS;

@@ -181,7 +181,7 @@ impl ClusterState {
         self.written = Written::default();
         self.commit_log = Default::default();
         for (id, executor) in cluster.executors {
-            self.executors.entry(id).or_insert(executor);
+            self.executors.get_or_insert_with(id, || executor);
         }
         for executor in self.executors.values_mut() {
             executor.loaded.clear();
@@ -193,7 +193,7 @@ impl ClusterState {
     fn admit(&mut self, inventory: &Inventory, rejoins: bool) {
         let Inventory { executor: id, url, seen, .. } = inventory;
         self.recovery.adopted.extend(seen.as_ref().filter(|_| rejoins).map(|seen| (id.clone(), seen.timeline())));
-        let executor = self.executors.entry(id.clone()).or_insert_with(|| Executor {
+        let executor = self.executors.get_or_insert_with(id.clone(), || Executor {
             id: id.clone(),
             incarnation: String::new(),
             url: url.clone(),

@@ -1,9 +1,7 @@
 //! An ordered map whose copies share what they have in common, so that the next state costs what its entry changes.
 mod changes;
-mod entry;
 mod iter;
 mod node;
-mod plain;
 #[cfg(test)]
 mod tests;
 
@@ -11,32 +9,29 @@ use std::{
     borrow::Borrow,
     collections::BTreeMap,
     fmt,
-    ops::Index,
-    sync::{Arc, OnceLock},
+    ops::{Index, RangeBounds},
+    sync::Arc,
 };
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-pub use self::entry::{MapEntry, OccupiedEntry, VacantEntry};
 use self::{
     iter::Iter,
     node::{Entry, Item, Node},
 };
 
-/// A persistent B-tree with the interface and the serialised form of a [`BTreeMap`]. A clone is one pointer; a change copies
+/// A persistent B-tree with the serialised form of a [`BTreeMap`]. A clone is one pointer; a change copies
 /// one value and the nodes above it. Each node can cache a summary `S` of its values.
 pub struct SharedMap<K, V, S = ()> {
     root: Option<Arc<Node<K, V, S>>>,
     len: usize,
-    /// The copy that a reference passes as, once one was asked for.
-    plain: OnceLock<Arc<BTreeMap<K, V>>>,
 }
 
 impl<K, V, S> SharedMap<K, V, S> {
     /// An empty map.
     #[must_use]
     pub fn new() -> Self {
-        Self { root: None, len: 0, plain: OnceLock::new() }
+        Self { root: None, len: 0 }
     }
 
     /// Number of entries.
@@ -78,7 +73,19 @@ impl<K, V, S> SharedMap<K, V, S> {
     where
         K: Borrow<Q>,
     {
-        self.get_key_value(key).map(|(_, value)| value)
+        self.root.as_ref()?.get(key)
+    }
+
+    /// The entries in a range of keys. Costs all of them at once.
+    pub fn range(&self, range: impl RangeBounds<K>) -> std::vec::IntoIter<(&K, &V)>
+    where
+        K: Ord,
+    {
+        let mut found = Vec::new();
+        if let Some(root) = &self.root {
+            root.collect_range(&range, &mut found);
+        }
+        found.into_iter()
     }
 
     /// Whether it has a key.
@@ -125,13 +132,43 @@ impl<K: Ord + Clone, V: Clone, S> SharedMap<K, V, S> {
         if !self.contains_key(key) {
             return None;
         }
-        Node::edit(self.root_mut().as_mut()?).get_mut(key)
+        Node::edit(self.root.as_mut()?).get_mut(key)
+    }
+
+    /// The value of a key, which is made if it has none.
+    pub(super) fn get_or_insert_with(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V {
+        if !self.contains_key(&key) {
+            self.put(key.clone(), make());
+        }
+        self.get_mut(&key).expect("the key was inserted")
+    }
+
+    /// The entries, by key. Copies all that are shared.
+    fn entries_mut(&mut self) -> Vec<(&K, &mut V)> {
+        let mut entries = Vec::with_capacity(self.len);
+        if let Some(root) = &mut self.root {
+            Node::edit(root).collect_mut(&mut entries);
+        }
+        entries
     }
 
     /// The values, by key. Copies all that are shared.
     pub fn values_mut(&mut self) -> std::vec::IntoIter<&mut V> {
-        let values: Vec<&mut V> = self.iter_mut().map(|(_, value)| value).collect();
+        let values: Vec<&mut V> = self.entries_mut().into_iter().map(|(_, value)| value).collect();
         values.into_iter()
+    }
+
+    /// Removes the entries that `keep` is false for. Copies all that are shared.
+    pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
+        let mut gone = Vec::new();
+        for (key, value) in self.entries_mut() {
+            if !keep(key, value) {
+                gone.push(key.clone());
+            }
+        }
+        for key in gone {
+            self.take::<K>(&key);
+        }
     }
 
     /// Sets the value of a key, and returns the former one.
@@ -141,7 +178,7 @@ impl<K: Ord + Clone, V: Clone, S> SharedMap<K, V, S> {
 
     /// As [`insert`](Self::insert), without a copy of the former value.
     pub(super) fn put(&mut self, key: K, value: V) -> Option<Arc<V>> {
-        let root = self.root_mut().get_or_insert_with(|| Node::new(Vec::new()));
+        let root = self.root.get_or_insert_with(|| Node::new(Vec::new()));
         let (former, sibling) = Node::edit(root).insert(key, Arc::new(value));
         if let Some(sibling) = sibling {
             let left = (root.entries[0].0.clone(), Item::Node(Arc::clone(root)));
@@ -166,18 +203,12 @@ impl<K: Ord + Clone, V: Clone, S> SharedMap<K, V, S> {
         if !self.contains_key(key) {
             return None;
         }
-        let former = Node::edit(self.root_mut().as_mut()?).remove(key);
+        let former = Node::edit(self.root.as_mut()?).remove(key);
         self.len -= 1;
         while let [(_, Item::Node(only))] = self.top() {
             self.root = Some(Arc::clone(only));
         }
         former
-    }
-
-    /// The root, for a change.
-    fn root_mut(&mut self) -> &mut Option<Arc<Node<K, V, S>>> {
-        self.plain.take();
-        &mut self.root
     }
 }
 
@@ -189,7 +220,7 @@ impl<K, V, S> Default for SharedMap<K, V, S> {
 
 impl<K, V, S> Clone for SharedMap<K, V, S> {
     fn clone(&self) -> Self {
-        Self { root: self.root.clone(), len: self.len, plain: OnceLock::new() }
+        Self { root: self.root.clone(), len: self.len }
     }
 }
 
@@ -238,18 +269,6 @@ impl<K: Ord + Clone, V: Clone, S> FromIterator<(K, V)> for SharedMap<K, V, S> {
     }
 }
 
-impl<K: Ord + Clone, V: Clone, S> From<BTreeMap<K, V>> for SharedMap<K, V, S> {
-    fn from(entries: BTreeMap<K, V>) -> Self {
-        entries.into_iter().collect()
-    }
-}
-
-impl<K: Ord + Clone, V: Clone, S, const N: usize> From<[(K, V); N]> for SharedMap<K, V, S> {
-    fn from(entries: [(K, V); N]) -> Self {
-        entries.into_iter().collect()
-    }
-}
-
 impl<K: Serialize, V: Serialize, S> Serialize for SharedMap<K, V, S> {
     fn serialize<T: Serializer>(&self, serializer: T) -> Result<T::Ok, T::Error> {
         serializer.collect_map(self.iter())
@@ -258,6 +277,6 @@ impl<K: Serialize, V: Serialize, S> Serialize for SharedMap<K, V, S> {
 
 impl<'de, K: Ord + Clone + Deserialize<'de>, V: Clone + Deserialize<'de>, S> Deserialize<'de> for SharedMap<K, V, S> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        BTreeMap::<K, V>::deserialize(deserializer).map(Self::from)
+        BTreeMap::<K, V>::deserialize(deserializer).map(Self::from_iter)
     }
 }

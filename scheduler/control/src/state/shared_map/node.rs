@@ -60,32 +60,30 @@ impl<K, V, S> Node<K, V, S> {
         self.entries.partition_point(|(own, _)| <K as Borrow<Q>>::borrow(own) <= key).checked_sub(1)
     }
 
-    pub(super) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<(&K, &V)>
+    pub(super) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
         match &self.entries[self.position(key)?] {
             (_, Item::Node(child)) => child.get(key),
-            (own, Item::Value(value)) => (<K as Borrow<Q>>::borrow(own) == key).then_some((own, &**value)),
+            (own, Item::Value(value)) => (<K as Borrow<Q>>::borrow(own) == key).then_some(&**value),
         }
     }
 
-    pub(super) fn collect_range<'a, Q, R>(&'a self, range: &R, found: &mut Vec<(&'a K, &'a V)>)
+    pub(super) fn collect_range<'a>(&'a self, range: &impl RangeBounds<K>, found: &mut Vec<(&'a K, &'a V)>)
     where
-        K: Borrow<Q>,
-        Q: Ord + ?Sized,
-        R: RangeBounds<Q>,
+        K: Ord,
     {
-        let place = |bound: Bound<&Q>, unbounded: Option<usize>| match bound {
-            Bound::Included(key) | Bound::Excluded(key) => self.position::<Q>(key),
+        let place = |bound: Bound<&K>, unbounded: Option<usize>| match bound {
+            Bound::Included(key) | Bound::Excluded(key) => self.position::<K>(key),
             Bound::Unbounded => unbounded,
         };
         let first = place(range.start_bound(), None).unwrap_or(0);
         let Some(last) = place(range.end_bound(), self.entries.len().checked_sub(1)) else { return };
         for (key, item) in self.entries.get(first..=last).unwrap_or_default() {
             match item {
-                Item::Node(child) => child.collect_range::<Q, R>(range, found),
-                Item::Value(value) if range.contains(<K as Borrow<Q>>::borrow(key)) => found.push((key, &**value)),
+                Item::Node(child) => child.collect_range(range, found),
+                Item::Value(value) if range.contains(key) => found.push((key, &**value)),
                 Item::Value(_) => {}
             }
         }

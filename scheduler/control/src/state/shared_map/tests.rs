@@ -32,11 +32,9 @@ fn it_behaves_as_a_btree_map_and_copies_stay_as_they_were() {
             assert!(map.range(low..high).eq(model.range(low..high)));
             assert!(map.range(..=low).eq(model.range(..=low)) && map.range(high..).eq(model.range(high..)));
         }
-        assert_eq!(map.split_off(&2950), model.split_off(&2950));
-        assert_eq!(map.pop_first(), model.pop_first());
-        *map.entry(round * 50).or_default() += 1;
+        *map.get_or_insert_with(round * 50, || 0) += 1;
         *model.entry(round * 50).or_default() += 1;
-        assert_eq!(map, model);
+        assert!(map.iter().eq(&model));
         let keys: BTreeSet<&u64> = before.keys().chain(model.keys()).collect();
         let all = keys.into_iter().map(|key| (key, before.get(key), model.get(key)));
         assert_eq!(map.changes_since(&copy), all.filter(|(_, old, new)| old != new).collect::<Vec<_>>());

@@ -194,7 +194,7 @@ impl ClusterState {
             if journals.is_some_and(|(old, new)| old.location != new.location) {
                 self.undo.queues.remove(&new.id);
             } else if let Some(run) = Run::of(old, until) {
-                self.undo.queues.entry(new.id).or_insert_with(|| Queue { table: now.id, runs: Vec::new() }).push(run);
+                self.undo.queues.get_or_insert_with(new.id, || Queue { table: now.id, runs: Vec::new() }).push(run);
             }
         }
     }

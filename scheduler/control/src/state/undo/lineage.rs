@@ -173,10 +173,10 @@ impl ClusterState {
         let name_of = |id: TableId| self.undo.lineages.get(&id).and_then(Lineage::present_name);
         let begun: Vec<Arc<Table>> = named.filter(|table| name_of(table.id) != Some(&table.name)).cloned().collect();
         for id in ended {
-            self.undo.lineages.entry(id).or_default().end_name(now_ms);
+            self.undo.lineages.get_or_insert_with(id, Lineage::default).end_name(now_ms);
         }
         for table in begun {
-            self.undo.lineages.entry(table.id).or_default().begin_name(&table, now_ms);
+            self.undo.lineages.get_or_insert_with(table.id, Lineage::default).begin_name(&table, now_ms);
         }
         self.forget_oldest_lineages();
     }
@@ -194,7 +194,7 @@ impl ClusterState {
     /// Records that a table of a transaction takes a name, if another table has it.
     pub(in crate::state) fn record_replacement(&mut self, id: TableId, name: &TableName) {
         if self.cluster_version() >= ClusterVersion::V4 && self.table(name).is_some_and(|table| has_name(table)) {
-            self.undo.lineages.entry(id).or_default().replaced = Some(name.clone());
+            self.undo.lineages.get_or_insert_with(id, Lineage::default).replaced = Some(name.clone());
         }
     }
 
