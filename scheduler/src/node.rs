@@ -22,7 +22,7 @@ use ancho_exec::plan::{
     budget::SharedPool,
     channels::Channels,
     running::RunningQueries,
-    session::{WorkerParts, worker_with_sources},
+    session::{WorkerParts, worker},
 };
 use ancho_frontend::{FrontendOptions, Frontends, FrontendsHandle, postgres::PostgresOptions};
 use ancho_planner::session::Sessions;
@@ -245,7 +245,7 @@ impl Scheduler {
             runtime,
             running: RunningQueries::default(),
         };
-        let tasks_here = worker_with_sources(parts.clone(), Some(ancho_sources::READER));
+        let tasks_here = worker(parts.clone(), Some(ancho_sources::READER));
         let self_url = Url::parse(&internal_url).map_err(|e| Error::invalid(format!("{internal_url}: {e}")))?;
         let sessions =
             Sessions::try_new(&parts, || tasks_here.to_local_worker_context(self_url.clone()), options.streams)?;

@@ -14,7 +14,7 @@ use ancho_exec::plan::{
     host::ScanHost,
     router::PartitionAssigner,
     running::RunningQueries,
-    session::{WorkerParts, worker_with_sources},
+    session::{WorkerParts, worker},
     write::WriteTarget,
 };
 use ancho_macros::async_trait;
@@ -35,7 +35,7 @@ pub(crate) fn cluster_worker(
 ) -> Arc<Worker> {
     let channels = assigner.channels.clone();
     let parts = WorkerParts { host: Some(host), assigner, channels: channels.clone(), runtime, running };
-    let worker = Arc::new(worker_with_sources(parts, Some(ancho_sources::READER)));
+    let worker = Arc::new(worker(parts, Some(ancho_sources::READER)));
     channels.set_own_worker(&worker);
     worker
 }

@@ -167,7 +167,7 @@ fn sessions(streams: Option<usize>) -> Sessions {
         runtime: Arc::new(RuntimeEnv::default()),
         running: RunningQueries::default(),
     };
-    let here = worker(parts.clone());
+    let here = worker(parts.clone(), None);
     let url = Url::parse("http://127.0.0.9:1").unwrap();
     Sessions::try_new(&parts, || here.to_local_worker_context(url.clone()), streams).unwrap()
 }

@@ -10,17 +10,12 @@ use std::{
 use ancho_core::{
     compute::end_of_call,
     error::{Error, Result},
-    object_stores::ObjectStores,
     release::Release,
-    source::S3Options,
 };
 use ancho_semantics::functions::configure;
 use datafusion::{
     config::ConfigOptions,
-    execution::{
-        SessionStateBuilder,
-        runtime_env::{RuntimeEnv, RuntimeEnvBuilder},
-    },
+    execution::{SessionStateBuilder, runtime_env::RuntimeEnv},
     prelude::SessionConfig,
 };
 use datafusion_distributed::{
@@ -115,20 +110,6 @@ fn check_plan_key(headers: &HeaderMap) -> Result<()> {
     Err(Error::unavailable(format!("a plan of {sender} reached a node that runs {own}; try again")))
 }
 
-/// Header that carries how a dataset's buckets are reached. Secrets in it are references to variables wherever the
-/// dataset wrote them so; each process puts in its own values.
-const S3_HEADER: &str = "x-ancho-s3";
-
-/// The same memory and spill space, with buckets reached as a dataset says.
-///
-/// # Errors
-/// Never with the settings used here; the library's signature allows it.
-pub fn runtime_with_s3(runtime: &Arc<RuntimeEnv>, options: &S3Options) -> Result<Arc<RuntimeEnv>> {
-    let builder = RuntimeEnvBuilder::from_runtime_env(runtime)
-        .with_object_store_registry(Arc::new(ObjectStores::new(options.clone())));
-    Ok(builder.build_arc()?)
-}
-
 fn apply_options(config: &mut SessionConfig, headers: &HeaderMap) -> Result<()> {
     let Some(value) = headers.get(OPTIONS_HEADER) else { return Ok(()) };
     let changed: BTreeMap<String, String> = serde_json::from_slice(value.as_bytes())
@@ -157,15 +138,9 @@ pub struct WorkerParts {
     pub running: RunningQueries,
 }
 
-/// The part of a process that runs tasks of distributed plans.
+/// The part of a process that runs tasks of distributed plans. They read remote sources with `reader`.
 #[must_use]
-pub fn worker(parts: WorkerParts) -> Worker {
-    worker_with_sources(parts, None)
-}
-
-/// The same, whose tasks read remote sources with `reader`.
-#[must_use]
-pub fn worker_with_sources(parts: WorkerParts, reader: Option<SourceReader>) -> Worker {
+pub fn worker(parts: WorkerParts, reader: Option<SourceReader>) -> Worker {
     let runtime = Arc::clone(&parts.runtime);
     Worker::from_session_builder(move |context: WorkerQueryContext| {
         let parts = parts.clone();
@@ -206,11 +181,6 @@ fn worker_session(
     }
     if let Some(name) = NodeName::read_from(&context.headers) {
         config.set_extension(Arc::new(name));
-    }
-    if let Some(value) = context.headers.get(S3_HEADER) {
-        let options: S3Options = serde_json::from_slice(value.as_bytes())
-            .map_err(|e| Error::internal(format!("the S3 options of a query cannot be read: {e}")))?;
-        runtime = runtime_with_s3(&runtime, &options)?;
     }
     if let Some(end) = end_of_call().or_else(|| parts.running.end_of(&context.headers)) {
         task_span::start(builder.config().get_or_insert_default(), &context.headers, &end);

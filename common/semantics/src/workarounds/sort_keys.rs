@@ -1,4 +1,4 @@
-//! Tells which written expressions can be copied, and names the operator that a released rewrite of sort keys writes.
+//! Tells which written expressions can be copied.
 use std::ops::ControlFlow;
 
 use ancho_core::{
@@ -6,9 +6,6 @@ use ancho_core::{
     walk::{Walk, walk_expressions},
 };
 use datafusion::logical_expr::sqlparser::ast::{Expr, Function, TableFactor, Visitor};
-
-/// `name <this> value` is the input column of that name, or the value if there is none. Only the planner knows which.
-pub const COLUMN_OR: &str = "ancho_column_or";
 
 const VOLATILE: [&str; 7] = ["random", "rand", "uuid", "gen_random_uuid", "uuidv4", "uuidv7", "nextval"];
 

@@ -71,7 +71,8 @@ impl PastTables {
         Self { opener, state, refusal: OnceLock::new(), wanted: Mutex::default(), found: Mutex::default() }
     }
 
-    /// Like [`Self::prefer`], with what the owners' refusals have shown.
+    /// Has a session read from the store also those former versions that executors should still have, by what the owners'
+    /// refusals have shown.
     pub fn prefer_after(session: &SessionState, refusal: Refusal) {
         if let Some(tables) = session.config().get_extension::<Self>() {
             tables.refusal.get_or_init(|| refusal);
