@@ -341,6 +341,15 @@ pub fn next_binary() -> anyhow::Result<PathBuf> {
     })
 }
 
+/// The binary of the last release, which `ANCHO_RELEASED_BINARY` names.
+///
+/// # Errors
+/// The variable is not set.
+pub fn released_binary() -> anyhow::Result<PathBuf> {
+    let path = env::var_os("ANCHO_RELEASED_BINARY").context("set ANCHO_RELEASED_BINARY, or run `make test-full`")?;
+    Ok(path.into())
+}
+
 #[derive(Debug, Clone, Copy)]
 struct SchedulerPorts {
     flight: u16,

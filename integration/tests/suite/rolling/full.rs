@@ -1,23 +1,23 @@
-//! A rolling upgrade from the real binary of ca846580, and back to it, with a store, TLS and authentication.
-use std::{
-    env, fs,
-    path::{Path, PathBuf},
-};
+//! A rolling upgrade from the real binary of the last release, and back to it, with a store, TLS and authentication.
+use std::{fs, path::Path, sync::Arc};
 
 use ancho_integration::{
     Client,
     client::{first_column, sorted_rows},
-    cluster::processes::{ProcessBuilder, Processes, binary},
+    cluster::processes::{ProcessBuilder, Processes, binary, released_binary},
     postgres::Postgres,
     run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 
 use super::{LIMIT, Loaded, NODES, all_nodes_run, upgrade_status, version_of};
 
-/// How the plan key of ca846580 begins: with its package version and plan version.
-const RELEASED_PLAN_KEY: &str = "ancho-0.2.0.14/";
-const RELEASED_VERSION: u64 = 3;
+/// How the plan key of 7639f35e begins: with its package version and plan version.
+const RELEASED_PLAN_KEY: &str = "ancho-0.3.0.15/";
+const RELEASED_VERSION: u64 = 4;
+/// The rows of one load.
+const LOAD: i64 = 20_000;
 
 /// What one binary stores in a round's schema, for the other to use.
 const DEFINITIONS: &[&str] = &[
@@ -39,18 +39,40 @@ const DEFINITIONS: &[&str] = &[
     "INSERT INTO {s}.laps (took) VALUES (INTERVAL '1 day')",
     // Large enough for stored block checksums.
     "CREATE TABLE {s}.large AS SELECT value AS k, md5(CAST(value AS VARCHAR)) AS h FROM range(30000)",
+    // Both binaries must put a row into the same partition, although they may differ in how a cast rounds.
+    "CREATE TABLE {s}.cut (x DOUBLE, n INT) PARTITION BY (CAST(x AS INT))",
+    "INSERT INTO {s}.cut VALUES (1.2, 0), (1.7, 0), (-1.7, 0)",
+    "CREATE TYPE {s}.urgency AS ENUM ('low', 'high')",
+    "CREATE SEQUENCE {s}.numbers",
+    "CREATE FUNCTION {s}.twice(n INT) RETURNS INT RETURN 2 * n",
+    "CREATE TABLE {s}.tickets (id INT DEFAULT nextval('{s}.numbers'), author TEXT, urgency {s}.urgency, doc JSON)",
+    "ALTER TABLE {s}.tickets ADD COLUMN cents INT DEFAULT 4, ALTER COLUMN id TYPE BIGINT",
+    "CREATE UNIQUE INDEX ON {s}.tickets (abs(id)) WHERE cents > 0",
+    "INSERT INTO {s}.tickets (author, urgency) VALUES ('{s}', 'high')",
+    "CREATE MATERIALIZED VIEW {s}.counted AS SELECT author, count(*) AS n FROM {s}.tickets GROUP BY author",
+    "CREATE ROLE {s}_staff",
+    "GRANT {s}_staff TO {s}",
+    "GRANT SELECT (author) ON {s}.tickets TO {s}_staff",
+    "ALTER TABLE {s}.tickets ENABLE ROW LEVEL SECURITY",
+    "CREATE POLICY own ON {s}.tickets USING (author = current_user)",
+    "CREATE WORKLOAD CLASS {s} WITH (weight = 50)",
+    "ALTER USER {s} SET workload_class = {s}",
 ];
 
 /// Writes after which [`READS`] give the same rows, however often they run.
 const WRITES: &[&str] = &[
     "UNDROP TABLE {s}.dropped",
-    "INSERT INTO {s}.t (k, v) SELECT k, 3 FROM {s}.dropped",
+    "INSERT INTO {s}.t (k, v) SELECT k, 3 FROM {s}.dropped ON CONFLICT (k) DO UPDATE SET v = 3",
     "DROP TABLE {s}.dropped",
     "REFRESH MATERIALIZED VIEW {s}.kept",
     "INSERT INTO {s}.laps (took) VALUES (INTERVAL '1 day')",
     "ANALYZE {s}.large",
     "UPDATE {s}.large SET k = k + 0 WHERE k % 2 = 0",
     "OPTIMIZE TABLE {s}.large",
+    "INSERT INTO {s}.cut VALUES (1.2, 0), (1.7, 0), (-1.7, 0)",
+    "UPDATE {s}.cut SET n = 1 WHERE x = 1.7",
+    r#"INSERT INTO {s}.tickets (author, urgency, doc) VALUES ('other', 'low', '{"n": 1}')"#,
+    "REFRESH MATERIALIZED VIEW {s}.counted",
 ];
 
 const READS: &[(&str, &str)] = &[
@@ -61,6 +83,13 @@ const READS: &[(&str, &str)] = &[
         "true",
     ),
     ("SELECT count(*) FROM {s}.large WHERE h = md5(CAST(k AS VARCHAR))", "30000"),
+    ("SELECT count(*) = 3 * sum(n) AND sum(n) = (SELECT count(*) FROM {s}.cut WHERE x = -1.7) FROM {s}.cut", "true"),
+    ("SELECT {s}.twice(cents) FROM {s}.tickets WHERE urgency > 'low'", "8"),
+    (
+        "SELECT n = (SELECT count(DISTINCT id) FROM {s}.tickets WHERE doc->>'n' = '1') FROM {s}.counted WHERE author = 'other'",
+        "true",
+    ),
+    ("SELECT sum(mm) FROM {s}.readings", "12"),
 ];
 
 /// Each new copy of the followed table has another ID.
@@ -80,8 +109,23 @@ async fn execute(client: &Client, statements: &[&str], schema: &str) -> anyhow::
     Ok(())
 }
 
-/// The features of cluster version 3, beside the load.
+/// Ingests the keys of a numbered load into the keyed table, and upserts every tenth key of all loads so far.
+async fn load(client: &Client, number: i64) -> anyhow::Result<()> {
+    let (first, end) = (number * LOAD, (number + 1) * LOAD);
+    let keys = Arc::new(Int64Array::from_iter_values(first..end)) as ArrayRef;
+    client.append("keyed", RecordBatch::try_from_iter([("k", keys.clone()), ("v", keys)])?).await?;
+    let upsert = format!(
+        "INSERT INTO keyed SELECT value, -{end} FROM range(0, {end}, 10) ON CONFLICT (k) DO UPDATE SET v = excluded.v"
+    );
+    client.update(&upsert).await?;
+    let right = format!("SELECT count(DISTINCT k) FROM keyed WHERE v = CASE WHEN k % 10 = 0 THEN -{end} ELSE k END");
+    expect(client, &right, &end.to_string()).await?;
+    expect(client, "SELECT count(*) FROM keyed", &end.to_string()).await
+}
+
+/// The features of the last release, beside the load.
 struct Rounds {
+    files: tempfile::TempDir,
     schemas: Vec<String>,
     source: Postgres,
     followed_id: Vec<Vec<String>>,
@@ -98,15 +142,27 @@ impl Rounds {
             source.params()
         );
         admin.apply(&spec).await?;
-        Ok(Self { schemas: Vec::new(), source, followed_id: sorted_rows(&admin.query(FOLLOWED_ID).await?)? })
+        admin.update("CREATE TABLE keyed (k BIGINT PRIMARY KEY, v BIGINT) PARTITION BY (bucket(4, k))").await?;
+        let files = tempfile::tempdir()?;
+        fs::write(files.path().join("readings.csv"), "station,mm\nname,millimetres\nnorth,12\nsouth,-\neast,..\n")?;
+        Ok(Self { files, schemas: Vec::new(), source, followed_id: sorted_rows(&admin.query(FOLLOWED_ID).await?)? })
     }
 
-    /// The first scheduler adds a schema, and the last one uses all schemas so far.
+    /// The first scheduler adds a schema, and the last one uses all schemas so far. Each loads the keyed table.
     async fn next(&mut self, cluster: &Processes) -> anyhow::Result<()> {
-        let (round, admin) = (self.schemas.len(), cluster.client(NODES - 1)?);
+        let (round, first, admin) = (self.schemas.len(), cluster.client(0)?, cluster.client(NODES - 1)?);
         self.schemas.push(format!("round_{round}"));
         self.source.execute(&format!("INSERT INTO followed VALUES ({round})")).await?;
-        execute(&cluster.client(0)?, DEFINITIONS, &self.schemas[round]).await?;
+        execute(&first, DEFINITIONS, &self.schemas[round]).await?;
+        let dataset = format!(
+            "datasets: [{{name: round_{round}.readings, from: 'file://{}/readings.csv', \
+             params: {{csv_null: ['-', '..'], csv_skip_after_header: 1}}, acceleration: {{enabled: true}}}}]",
+            self.files.path().display()
+        );
+        first.apply(&dataset).await?;
+        let loads = 2 * i64::try_from(round)?;
+        load(&first, loads).await?;
+        load(&admin, loads + 1).await?;
         for schema in &self.schemas {
             execute(&admin, WRITES, schema).await?;
             for (sql, expected) in READS {
@@ -114,7 +170,11 @@ impl Rounds {
             }
             let user = admin.with_token(&admin.log_in(schema, "a password").await?);
             expect(&user, &format!("SELECT CAST(n AS INT) FROM {schema}.total"), "218").await?;
+            expect(&user, &format!("SELECT author FROM {schema}.tickets"), schema).await?;
         }
+        // The last release made this table, and cuts fractions.
+        let keys = "SELECT string_agg(partition_key, ' ' ORDER BY rows) FROM system.partitions WHERE table_name = 'round_0.cut'";
+        expect(&admin, keys, "-1 1").await?;
         let rounds = self.schemas.len().to_string();
         wait_until("the change stream goes on", LIMIT, || async {
             expect(&admin, "SELECT count(*) FROM followed", &rounds).await.map(Some)
@@ -125,14 +185,13 @@ impl Rounds {
     }
 }
 
-/// The binary that the variable names, if it is of that release and today's is not.
-async fn released_binary() -> anyhow::Result<PathBuf> {
-    let path = env::var_os("ANCHO_RELEASED_BINARY").context("set ANCHO_RELEASED_BINARY, or run `make test-full`")?;
-    let (old, new) = (version_of(Path::new(&path)).await?, version_of(&binary()?).await?);
+/// The old binary must be of the last release, and the new one of another.
+async fn check_releases(old: &Path, new: &Path) -> anyhow::Result<()> {
+    let (old, new) = (version_of(old).await?, version_of(new).await?);
     let is_released = old["plan_key"].as_str().is_some_and(|key| key.starts_with(RELEASED_PLAN_KEY));
-    ensure!(is_released && old["cluster_versions"]["max"] == RELEASED_VERSION, "not a binary of ca846580: {old}");
+    ensure!(is_released && old["cluster_versions"]["max"] == RELEASED_VERSION, "not a binary of 7639f35e: {old}");
     ensure!(new["release"] != old["release"], "today's binary calls itself {} too", new["release"]);
-    Ok(path.into())
+    Ok(())
 }
 
 /// Asks both the cluster and the system.
@@ -167,7 +226,8 @@ async fn check_cannot_go_back(cluster: &mut Processes, old: &Path) -> anyhow::Re
 fn no_statement_fails_on_the_way_from_the_last_release_and_back() {
     run(async {
         let _turn = turns::alone().await?;
-        let (old, new, store) = (released_binary().await?, binary()?, tempfile::tempdir()?);
+        let (old, new, store) = (released_binary()?, binary()?, tempfile::tempdir()?);
+        check_releases(&old, &new).await?;
         let cluster = Loaded::idle(ProcessBuilder::default().binary(&old).secure()).await?;
         check_all_run(&cluster, &old).await?;
         let mut rounds = Rounds::start(&cluster.client(0)?, store.path()).await?;

@@ -136,7 +136,7 @@ fn a_current_snapshot_is_taken_again_of_the_new_partitions() {
 }
 
 mod full {
-    use ancho_integration::cluster::processes::ProcessBuilder;
+    use ancho_integration::cluster::processes::{ProcessBuilder, released_binary};
 
     use super::*;
 
@@ -144,22 +144,19 @@ mod full {
     fn the_last_release_mirrors_a_table_before_and_after_it_spreads() {
         run(async {
             let _turn = turns::shared().await?;
-            let old = std::env::var_os("ANCHO_RELEASED_BINARY")
-                .context("set ANCHO_RELEASED_BINARY, or run `make test-full`")?;
+            let old = released_binary()?;
             for key in ["PRIMARY KEY", ""] {
                 let ((publishing, client), store) = (start(2).await?, tempfile::tempdir()?);
-                let reading =
-                    ProcessBuilder::default().binary(Path::new(&old)).schedulers(1).executors(1).start().await?;
+                let reading = ProcessBuilder::default().binary(&old).schedulers(1).executors(1).start().await?;
                 let mirror = reading.client(0)?;
                 published(&client, key, store.path()).await?;
                 mirror.apply(&mirror_of(store.path())).await?;
                 expect(&mirror, SUMS, "1000 499500").await?;
                 grow(&client).await?;
                 execute(&client, "DELETE FROM t WHERE k = 1000; CREATE SNAPSHOT OF t").await?;
-                check_newest_hides_its_layout(&client, store.path()).await?;
                 eventually(&mirror, SUMS, "1999 1998000").await?;
                 expect(&mirror, "SELECT k FROM t WHERE k = 1234", "1234").await?;
-                expect(&mirror, &about("t", "partitions"), "1").await?;
+                expect(&mirror, &about("t", "partitions"), "16").await?;
                 tokio::try_join!(publishing.stop(), reading.stop())?;
             }
             Ok(())

@@ -1,7 +1,10 @@
 //! The journals, history and cold files that the last release has stored, and its mirrors.
-use std::{collections::BTreeMap, path::PathBuf, time::SystemTime};
+use std::{collections::BTreeMap, time::SystemTime};
 
-use ancho_integration::{client::first_column, cluster::processes::binary};
+use ancho_integration::{
+    client::first_column,
+    cluster::processes::{binary, released_binary},
+};
 
 use super::*;
 use crate::snapshots::wait_for_rows;
@@ -35,9 +38,7 @@ async fn upgrade(cluster: &mut Processes) -> anyhow::Result<Client> {
 fn what_the_last_release_stored_is_served_without_a_new_upload() {
     run(async {
         let _turn = turns::shared().await?;
-        let old =
-            std::env::var_os("ANCHO_RELEASED_BINARY").context("set ANCHO_RELEASED_BINARY, or run `make test-full`");
-        let (old, dir, lake) = (PathBuf::from(old?), tempfile::tempdir()?, S3Server::start().await?);
+        let (old, dir, lake) = (released_binary()?, tempfile::tempdir()?, S3Server::start().await?);
         let store = dir.path();
         let released = || ProcessBuilder::default().binary(&old).executors(1).s3(&lake, &lake.endpoint());
         let (mut cluster, client) = start(released(), &in_folder(store)).await?;
