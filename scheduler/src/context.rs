@@ -10,7 +10,6 @@ use ancho_core::{
     compute::workload::Workload,
     dialect::SqlDialect,
     error::{Condition, Error, ErrorKind, Result, is_join_out_of_memory},
-    release::ClusterVersion,
     spool::Budget,
 };
 use ancho_exec::plan::channels::Channels;
@@ -358,10 +357,7 @@ impl StatementContext {
 
     /// The isolation level of statements outside a transaction, and of transactions that choose none.
     pub(crate) fn default_isolation(&self) -> Isolation {
-        self.request.settings.isolation.unwrap_or_else(|| {
-            let is_supported = self.node.state().cluster_version() >= ClusterVersion::V2;
-            if is_supported { Isolation::Serializable } else { Isolation::Snapshot }
-        })
+        self.request.settings.isolation.unwrap_or(Isolation::Serializable)
     }
 
     /// The request's settings, with the isolation levels that are in force.

@@ -23,7 +23,7 @@ use futures::future::BoxFuture;
 use self::call_options::CallOptions;
 pub(crate) use self::{
     announced::AnnouncedFiles,
-    declared::{declared_field, declared_fields, invalid_type, parse as parse_type, planned_column, version_of_type},
+    declared::{declared_field, declared_fields, invalid_type, parse as parse_type, planned_column},
     guard::FileGuard,
     locations::{LocalFiles, Use},
 };

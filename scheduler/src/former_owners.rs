@@ -14,7 +14,6 @@ use ancho_core::{
     error::{ErrorKind, Result},
     ids::PartitionId,
     node_calls::{NodeCalls, decode, encode},
-    release::ClusterVersion,
 };
 use futures::StreamExt;
 
@@ -39,9 +38,6 @@ pub(crate) async fn release(node: RaftNode, peers: Peers, readers: Arc<VersionPi
     let mut wakeups = Wakeups::new(node.watch(), LOOK_EVERY);
     loop {
         let state = wakeups.next().await;
-        if state.cluster_version() < ClusterVersion::V4 {
-            continue;
-        }
         wakeups.again_if(state.moves.values().any(|known| known.phase == MovePhase::Leaving));
         let epochs = arrived(&state);
         if !epochs.is_empty()

@@ -23,7 +23,6 @@ use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
     identity::{ADMIN, Credential, Identity, Role, Secret},
-    release::ClusterVersion,
 };
 use ancho_frontend::auth::{Authenticator, Credentials, Login, Rejection, SharedAuthenticator};
 use futures::future::BoxFuture;
@@ -271,7 +270,7 @@ impl Authentication {
 
     async fn revoke(&self, user: &Identity, peer: Option<SocketAddr>) -> Result<()> {
         let outcome = match &user.credential {
-            Credential::Token { id, expires_ms, .. } if self.node.state().cluster_version() >= ClusterVersion::V2 => {
+            Credential::Token { id, expires_ms, .. } => {
                 let change =
                     UserChange::RevokeToken { user: user.name.clone(), id: id.clone(), expires_ms: *expires_ms };
                 Box::pin(propose(&self.node, Command::Users(change))).await.map(drop)

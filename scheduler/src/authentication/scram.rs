@@ -5,7 +5,6 @@ use ancho_control::state::{ClusterState, User};
 use ancho_core::{
     error::{Error, Result},
     identity::{ADMIN, Credential, Identity, Secret},
-    release::ClusterVersion,
 };
 use ancho_frontend::auth::{Rejection, scram};
 use sha2::{Digest, Sha256};
@@ -29,7 +28,6 @@ impl Authentication {
             return Ok(Some(verifier));
         }
         // The salt must be equal on all schedulers, and not computable by a client.
-        state.require(ClusterVersion::V3, "a SCRAM login")?;
         let decoy = Identity { id: "SCRAM decoy".to_owned(), ..admin(Credential::External) };
         let key = self.signing_key(&decoy).await?;
         let salt: [u8; 32] = Sha256::digest(format!("{} {name}", key.expose())).into();

@@ -94,7 +94,7 @@ impl TokenKeys {
         if user.id != ADMIN {
             return Ok(state.token_secret().map(|secret| Secret::new(format!("{}:{}", secret.expose(), user.id))));
         }
-        // Derived from the password, since a cluster at version 1 cannot store a secret. A restore keeps the group's ID.
+        // Derived from the password, so that a new password ends the tokens. A restore keeps the group's ID.
         let group = state.group_id();
         let Some(password) = self.admin_password.as_ref().filter(|_| !group.is_empty()) else { return Ok(None) };
         let mut known = self.admin_key.lock().await;

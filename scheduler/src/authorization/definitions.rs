@@ -5,7 +5,6 @@ use ancho_control::state::{Command, NewTable, ObjectChange, TableName};
 use ancho_core::{
     error::Result,
     identity::{ADMIN, Role},
-    release::ClusterVersion,
     snapshot::{SnapshotLocation, address::Address},
     source::Location,
     spec::{ClusterSpec, settings::snapshot_location},
@@ -106,16 +105,13 @@ impl StatementContext {
         TableLoad::begin_for(self.node(), table, self.load_renewal(), owner).await
     }
 
-    /// Who owns what the statement creates. Before cluster version 4, only users without the role write did.
+    /// Who owns what the statement creates.
     pub(crate) fn owner_of(&self, created: &TableName) -> Result<Option<String>> {
         let state = self.local_state();
         let access = self.access(&state)?;
         let creator = state.creator_in(&access, &created.schema);
-        let is_recorded = match state.cluster_version() >= ClusterVersion::V4 {
-            // What the admins own has no recorded owner, but it may have default privileges.
-            true => creator != ADMIN || !state.default_grants().is_empty(),
-            false => !access.has_role(Role::Write),
-        };
+        // What the admins own has no recorded owner, but it may have default privileges.
+        let is_recorded = creator != ADMIN || !state.default_grants().is_empty();
         Ok((is_recorded && !created.is_temporary()).then(|| creator.to_owned()))
     }
 }

@@ -96,11 +96,7 @@ impl<'a> Applier<'a> {
             return self.mirror(spec, false).await;
         }
         let state = self.engine.node().linearizable().await?;
-        let stated = &protected(&state, spec)?;
-        let spec = &DatasetSpec { source: stated.source.stored_at(state.cluster_version()), ..stated.clone() };
-        state.require(spec.source.since(), "a dataset with this file format, store or option")?;
-        state.require(spec.since(), "a dataset with these refresh settings")?;
-        super::column_types::check_version(&state, &spec.source)?;
+        let spec = &protected(&state, spec)?;
         if spec.is_pushed() {
             return Box::pin(datasets::streams::pushed::apply(self.engine, spec, refresh)).await;
         }
@@ -131,7 +127,7 @@ impl<'a> Applier<'a> {
             return Box::pin(datasets::topics::apply(self.engine, spec)).await;
         }
         // An apply ends the `refresh_sql` that was set at run time.
-        let effective = &if refresh { effective(&state, stated)? } else { stated.clone() };
+        let effective = &if refresh { effective(&state, spec)? } else { spec.clone() };
         let mut cause = None;
         if refresh && spec.is_query() {
             match queries::refresh::incrementally(self.engine, effective).await? {
@@ -167,7 +163,6 @@ impl<'a> Applier<'a> {
         if name.schema == "public" || name.is_pinned_copy() {
             return Ok(());
         }
-        state.require(spec.since(), "a dataset outside of the schema public")?;
         if !state.has_schema(&name.schema) {
             let change = ObjectChange::CreateSchema { name: name.schema, if_not_exists: true };
             propose(self.engine.node(), Command::ChangeObjects(Box::new(change))).await?;

@@ -9,7 +9,6 @@ use ancho_core::{
     duration,
     error::{Error, Result},
     ids::TableId,
-    release::ClusterVersion,
     spec::DatasetSpec,
 };
 use ancho_planner::catalog::changes::TableVersion;
@@ -31,7 +30,7 @@ pub(super) struct Checkpoint {
     /// The digest of the versions that a query has read. It commits with the rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) inputs: Option<String>,
-    /// Of a view that can be refreshed incrementally. This and the report need cluster version 4.
+    /// Of a view that can be refreshed incrementally.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) basis: Option<Basis>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -80,12 +79,12 @@ impl Checkpoint {
         holds.then_some(last)
     }
 
-    /// Stores it, unless the cluster's version has no source positions.
+    /// Stores it, unless the table has it already.
     ///
     /// # Errors
     /// `Conflict` if another load stored one since `state`; those of the log.
     pub(super) async fn store(&self, node: &RaftNode, state: &ClusterState, table: &Table) -> Result<()> {
-        if state.cluster_version() == ClusterVersion::V1 || Self::of(state, table) == *self {
+        if Self::of(state, table) == *self {
             return Ok(());
         }
         propose(node, Command::SetPositions { positions: vec![self.update(state, table)?] }).await.map(drop)

@@ -1,7 +1,6 @@
 //! The column types that a dataset declares, resolved as `CREATE TABLE` resolves them, and those that it stores.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_control::state::ClusterState;
 use ancho_core::{
     error::Result,
     source::{Location, SourceSpec, remote::mapping},
@@ -16,7 +15,7 @@ use datafusion::execution::SessionState;
 
 use crate::{
     context::StatementContext,
-    files::{declared_field, declared_fields, invalid_type, parse_type, version_of_type},
+    files::{declared_field, declared_fields, invalid_type, parse_type},
 };
 
 /// The declared columns.
@@ -26,16 +25,6 @@ use crate::{
 pub(super) async fn resolve(session: &SessionState, source: &SourceSpec) -> Result<Vec<FieldRef>> {
     let types = source.read_options().map(|options| options.declared_types()).unwrap_or_default();
     declared_fields(session, &types).await
-}
-
-/// The types of files are stored as they are written, so every scheduler must know their names.
-pub(super) fn check_version(state: &ClusterState, source: &SourceSpec) -> Result<()> {
-    for (_, sql) in source.read_options().map(|options| options.declared_types()).unwrap_or_default() {
-        if let Some(version) = version_of_type(&sql) {
-            state.require(version, &format!("a dataset with the declared type {sql}"))?;
-        }
-    }
-    Ok(())
 }
 
 /// Resolves the declared types of a remote table, and records them for its connector.

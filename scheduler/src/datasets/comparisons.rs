@@ -6,7 +6,6 @@ use ancho_control::state::{ClusterState, TableName};
 use ancho_core::{
     convert::type_name,
     error::{Error, Result},
-    release::ClusterVersion,
     source::{
         Location,
         remote::{
@@ -36,10 +35,8 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// if it has to.
 pub(super) fn settle_mapping(state: &ClusterState, spec: &mut DatasetSpec) -> Option<String> {
     let keeps_rows = spec.appends() && !spec.acceleration.recreate;
-    let is_current = state.cluster_version() >= ClusterVersion::V3;
     let is_table = spec.source.remote_table().is_some();
-    let wants_text =
-        is_current && UnsupportedTypeAction::of(&spec.acceleration.params) == UnsupportedTypeAction::String && is_table;
+    let wants_text = UnsupportedTypeAction::of(&spec.acceleration.params) == UnsupportedTypeAction::String && is_table;
     let selected = selection(spec);
     let Location::Remote(remote) = &mut spec.source.from else { return None };
     let was = state.table(&TableName::of_dataset(&spec.name)).and_then(|table| table.dataset.as_ref()?.spec().ok());
@@ -48,13 +45,13 @@ pub(super) fn settle_mapping(state: &ClusterState, spec: &mut DatasetSpec) -> Op
     if remote.kind == RemoteKind::Postgres {
         for switch in POSTGRES_SWITCHES {
             let stored = former.map(|former| switch.get(former).unwrap_or(false));
-            let wanted = switch.get(remote).or(stored).unwrap_or(is_current);
+            let wanted = switch.get(remote).or(stored).unwrap_or(true);
             let is_on = stored.filter(|_| keeps_rows).unwrap_or(wanted);
             switch.set(remote, is_on);
             unchanged.extend((is_on != wanted).then(|| format!("`{}` is not changed", switch.key)));
         }
     }
-    if remote.kind == RemoteKind::Http && is_table && is_current {
+    if remote.kind == RemoteKind::Http && is_table {
         pagination::set_default(remote, was.as_ref().and_then(|was| was.source.remote_table()));
     }
     if let Some(former) = former.filter(|_| has_native_types(remote) && !spec.acceleration.recreate) {

@@ -118,7 +118,7 @@ impl<'a> Load<'a> {
             if Some(&planned.columns) != self.source.query_columns.as_ref() {
                 return Err(Error::conflict("the columns of its query changed meanwhile; try again").into());
             }
-            let maintenance = Maintenance::of(state, &attempt, self.spec, &planned)?;
+            let maintenance = Maintenance::of(&attempt, self.spec, &planned)?;
             let incremental = maintenance.of_table(&table).ok();
             queries::input_indexes::ensure(reader, (state, &attempt), table.id, incremental).await;
             let Stored { rows, basis, report } =
@@ -126,7 +126,7 @@ impl<'a> Load<'a> {
             let now = Source::of_query(&attempt, self.spec, Planned { query: rows, ..planned }, &self.source.progress)?;
             let (selected, inputs) =
                 (super::source::selection(self.spec), Some(queries::graph::versions(state, self.spec)));
-            let checkpoint = Checkpoint { selected, inputs, basis, report, ..Checkpoint::default() };
+            let checkpoint = Checkpoint { selected, inputs, basis, report: Some(report), ..Checkpoint::default() };
             (query, positions) = (Some(now), vec![checkpoint.update(state, &table)?]);
         }
         let selection = Selection::new(attempt.session(), self.spec, query.as_ref().unwrap_or(self.source), &table)?;

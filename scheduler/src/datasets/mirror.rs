@@ -140,7 +140,7 @@ impl Applier<'_> {
         }
         let (contents, layout) = Contents::open_with_layout(&location, &store, &folder, entry).await?;
         let taken = Dataset { served: Some(Served::of(head, entry)), ..dataset_of(spec) };
-        let layout = MirrorLayout::of(spec, &contents.set, layout, state.cluster_version());
+        let layout = MirrorLayout::of(spec, &contents.set, layout);
         if !layout.fits(table, &contents.schema) {
             return Ok(done(spec, "replaced", self.make_of(spec, &published, entry, Some(table.id)).await?));
         }
@@ -261,7 +261,7 @@ impl Applier<'_> {
             ..dataset_of(spec)
         };
         let layout = if mirrors {
-            MirrorLayout::of(spec, &contents.set, layout, self.engine().node().state().cluster_version())
+            MirrorLayout::of(spec, &contents.set, layout)
         } else {
             MirrorLayout { spec: spec.clone(), copied: None }
         };

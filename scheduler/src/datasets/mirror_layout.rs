@@ -4,7 +4,6 @@ use ancho_core::{
     durability::{DURABILITY, REPLICAS},
     error::Result,
     partition::PartitionSpec,
-    release::ClusterVersion,
     snapshot::SnapshotSet,
     spec::DatasetSpec,
     table_options::{COPIES_FILES, TableOptions, cold::is_of_cold_tier},
@@ -24,14 +23,9 @@ pub(super) struct MirrorLayout {
 
 impl MirrorLayout {
     /// `published` is how the rows of the set are partitioned, if that is known.
-    pub(super) fn of(
-        spec: &DatasetSpec,
-        set: &SnapshotSet,
-        published: Option<PartitionSpec>,
-        version: ClusterVersion,
-    ) -> Self {
+    pub(super) fn of(spec: &DatasetSpec, set: &SnapshotSet, published: Option<PartitionSpec>) -> Self {
         let mut spec = completed(spec, set);
-        let copied = published.filter(|layout| version >= ClusterVersion::V4 && wants_same_files(&spec, set, layout));
+        let copied = published.filter(|layout| wants_same_files(&spec, set, layout));
         if copied.is_some() {
             spec.acceleration.params.insert(COPIES_FILES.to_owned(), true.to_string());
         }
@@ -138,12 +132,12 @@ mod tests {
 
     #[test]
     fn a_mirror_copies_files_unless_it_asks_for_others() {
-        let copies = |more: &str, set: &SnapshotSet, layout: Option<&PartitionSpec>, version| {
-            let mirror = MirrorLayout::of(&spec(more), set, layout.cloned(), version);
+        let copies = |more: &str, set: &SnapshotSet, layout: Option<&PartitionSpec>| {
+            let mirror = MirrorLayout::of(&spec(more), set, layout.cloned());
             assert_eq!(mirror.spec.table_params().contains_key(COPIES_FILES), mirror.copied.is_some());
             mirror.copied.is_some()
         };
-        let (declared, newest) = (set(), ClusterVersion::V4);
+        let declared = set();
         for (more, expected) in [
             ("", true),
             ("      partition_by: ['bucket(4, id)']\n      params: {cayenne_sort_columns: id}\n", true),
@@ -152,13 +146,12 @@ mod tests {
             ("      params: {cayenne_compression_strategy: zstd}\n", false),
             ("      params: {cayenne_target_file_size_mb: 8}\n", false),
         ] {
-            assert_eq!(copies(more, &declared, Some(&declared.partition_spec), newest), expected, "{more}");
+            assert_eq!(copies(more, &declared, Some(&declared.partition_spec)), expected, "{more}");
         }
-        assert!(!copies("", &declared, Some(&declared.partition_spec), ClusterVersion::V3));
 
         let undeclared = SnapshotSet { partition_spec: PartitionSpec::default(), ..set() };
         let automatic = AutoLayout { count: 16, by: SpreadBy::Hash(vec!["id".into()]) }.spec();
-        assert!(copies("", &undeclared, Some(&automatic), newest));
-        assert!(!copies("", &undeclared, None, newest));
+        assert!(copies("", &undeclared, Some(&automatic)));
+        assert!(!copies("", &undeclared, None));
     }
 }

@@ -74,7 +74,7 @@ impl Source {
                     (&queries::plan::reader(engine, spec), &engine.loads().begin(spec.name.clone()));
                 let opened = reader.attempts(|state, attempt| async move {
                     let planned = queries::plan::plan(reader, &state, &attempt, spec).await?;
-                    let maintenance = Some(Maintenance::of(&state, &attempt, spec, &planned)?);
+                    let maintenance = Some(Maintenance::of(&attempt, spec, &planned)?);
                     Ok(Self { maintenance, ..Self::of_query(&attempt, spec, planned, progress)? })
                 });
                 return Box::pin(opened).await;

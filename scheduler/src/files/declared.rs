@@ -4,13 +4,12 @@ use std::sync::Arc;
 use ancho_core::{
     dialect::with_dialect,
     error::{Error, Result},
-    release::ClusterVersion,
     storable,
     text_types::{MarkedType, TextType},
 };
 use ancho_planner::catalog::definition::stored_type;
 use ancho_semantics::functions::json;
-use ancho_sql::{ast::versions, passes::check_decimals};
+use ancho_sql::passes::check_decimals;
 use arrow::datatypes::{DataType, Field, FieldRef, SchemaRef};
 use datafusion::{
     execution::SessionState,
@@ -18,7 +17,7 @@ use datafusion::{
         DdlStatement, LogicalPlan,
         sqlparser::{
             ast::{
-                CastKind, ColumnDef, DataType as SqlType, Expr, Ident, ObjectName, Statement as Sql, Value,
+                ColumnDef, DataType as SqlType, Ident, ObjectName, Statement as Sql,
                 helpers::stmt_create_table::CreateTableBuilder,
             },
             parser::{Parser, ParserError},
@@ -87,16 +86,6 @@ pub(crate) async fn planned_column(session: &SessionState, column: ColumnDef) ->
     }
 }
 
-/// The cluster version that can store this spelling of a type, if the earlier ones cannot.
-pub(crate) fn version_of_type(sql: &str) -> Option<ClusterVersion> {
-    let (data_type, expr) = (parse(sql).ok()?, Box::new(Expr::value(Value::Null)));
-    if TextType::from_sql(&data_type).is_some() {
-        return Some(ClusterVersion::V4);
-    }
-    let cast = Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None };
-    versions::required(&cast).map(|(version, _)| version).filter(|version| *version >= ClusterVersion::V4)
-}
-
 pub(crate) fn parse(sql: &str) -> Result<SqlType> {
     if sql.matches(['(', '<', '[']).count() > MAX_BRACKETS {
         return Err(Error::invalid(format!("a type can have at most {MAX_BRACKETS} pairs of brackets")));
@@ -115,11 +104,6 @@ mod tests {
     use datafusion::prelude::SessionContext;
 
     use super::*;
-
-    #[test]
-    fn a_new_name_of_a_type_needs_its_cluster_version() {
-        assert_eq!(["BYTEA", "blob"].map(version_of_type), [None, Some(ClusterVersion::V4)]);
-    }
 
     #[tokio::test]
     async fn a_type_is_one_sql_type_that_can_be_stored() {

@@ -9,7 +9,6 @@ use ancho_control::raft::RaftNode;
 use ancho_core::{
     error::{Error, Result},
     identity::Role,
-    release::ClusterVersion,
     source::{Location, SourceSpec},
 };
 use ancho_files::Columns;
@@ -51,10 +50,6 @@ impl Readable<'_> {
 impl FileGuard {
     /// Checks that `what` may read a source.
     pub(crate) async fn read<'a>(&self, what: &str, source: &'a SourceSpec) -> Result<Readable<'a>> {
-        // An executor of an earlier release would ignore such an option. Statements have always had the older ones.
-        if source.since() >= ClusterVersion::V4 {
-            self.node.state().require(source.since(), &format!("{what} with this option"))?;
-        }
         let Some(path) = self.confined(what, &source.from).await? else {
             return Ok(Readable { source, checked: None });
         };

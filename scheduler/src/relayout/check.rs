@@ -3,7 +3,6 @@ use ancho_control::state::{ClusterState, NewPartition, NewTable, Table};
 use ancho_core::{
     error::{Error, Result},
     partition::{PartitionSpec, limit::check_new_partitions},
-    release::ClusterVersion,
     table_options::{TableOptions, cold::is_of_cold_tier},
 };
 use ancho_planner::catalog::disks::DiskReport;
@@ -18,7 +17,6 @@ pub(super) fn first_partitions(
     spec: &PartitionSpec,
     automatic: bool,
 ) -> Result<Vec<NewPartition>> {
-    state.require(ClusterVersion::V3, "repartitioning a table")?;
     let name = &table.name;
     if name.is_temporary() {
         return Err(Error::unsupported(

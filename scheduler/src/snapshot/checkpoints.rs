@@ -18,7 +18,6 @@ use ancho_core::{
     error::Result,
     ids::{PartitionId, TableId},
     node_calls::{self, decode, encode},
-    release::ClusterVersion,
     snapshot::journal_calls::{DUE_CALL, DuePartitions, JournalPart, JournaledTables, Purpose},
 };
 use ancho_exec::plan::channels::Channels;
@@ -75,7 +74,7 @@ async fn due_partitions(state: &ClusterState, channels: &Channels) -> BTreeMap<P
         let location = state.checkpoint_location(table).and_then(|location| location_json(&location).ok());
         tables.extend(location.map(|location| (table.id, location)));
     }
-    if tables.is_empty() || state.cluster_version() < ClusterVersion::V4 {
+    if tables.is_empty() {
         return due;
     }
     let urls: Vec<String> = state.live_executors().map(|executor| executor.url.clone()).collect();

@@ -18,7 +18,6 @@ use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, TableId},
     partition::route::Route,
-    release::ClusterVersion,
     schema,
     snapshot::{
         ENGINE, FORMAT, Head, HeadEntry, SetPartition, SnapshotLocation, SnapshotSet, SnapshotStore, StoredObject,
@@ -255,8 +254,7 @@ impl Publisher {
         let Parts { table, partitions, mut uploaded_bytes } = Box::pin(uploaded).await?;
         let cluster_id = self.node.state().cluster_id.clone();
         let set = set_of(snapshot_id, &cluster_id, &table, partitions, lease.epoch());
-        let is_v4 = self.node.state().cluster_version() >= ClusterVersion::V4;
-        let bytes = Bytes::from(if is_v4 { set.encode_with_layout(&table.partition_spec) } else { set.encode() }?);
+        let bytes = Bytes::from(set.encode_with_layout(&table.partition_spec)?);
         let object = StoredObject::of(names::set(folder, snapshot_id), &bytes);
         uploaded_bytes += object.bytes;
         store.write(&object.key, bytes).await?;
@@ -319,7 +317,7 @@ impl Publisher {
                 snapshots.push(known.id);
             }
         }
-        if !snapshots.is_empty() && state.cluster_version() >= ClusterVersion::V4 {
+        if !snapshots.is_empty() {
             propose(&self.node, Command::ExpireSnapshots { table, snapshots }).await?;
         }
         Ok(())
@@ -430,7 +428,7 @@ impl Publisher {
 }
 
 /// Has the executor at `url` upload a partition. Returns its manifest and the rest of the reply.
-pub(super) async fn upload_partition(
+async fn upload_partition(
     channels: &Channels,
     url: &str,
     request: v1::UploadSnapshotRequest,

@@ -6,7 +6,6 @@ use ancho_control::state::{
 use ancho_core::{
     dialect::folded,
     error::{Error, Result},
-    release::ClusterVersion,
     sql_text::Text,
 };
 use ancho_frontend::caller::Caller;
@@ -132,9 +131,6 @@ impl CatalogStatement {
     /// Carries it out.
     pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
         let state = engine.state().await?;
-        if !matches!(self, Self::DropTables { .. }) {
-            state.require(ClusterVersion::V2, self.name())?;
-        }
         match self {
             Self::CreateView(create) => Box::pin(create.run(engine, &state, caller)).await,
             Self::Materialized(statement) => Box::pin(statement.run(engine, &state, caller)).await,

@@ -120,7 +120,7 @@ pub async fn create_request(
     check_new_partitions(&table.name.to_string(), 0, table.partitions.len())?;
     ancho_planner::catalog::aggregates::check_filters(session, &table.schema.0, &table.params)?;
     Box::pin(declarations.add_to(session, &mut table)).await?;
-    super::indexes::tuning::store(session, details, &mut table)?;
+    super::indexes::tuning::store(details, &mut table)?;
     let table =
         NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };
     Ok(CreateRequest { table, query: has_query.then_some(input) })

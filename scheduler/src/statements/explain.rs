@@ -134,7 +134,7 @@ pub(super) async fn logical(
                     let plan = change.bind(attempt, query, parameters).await?;
                     let plan = with_typed_parameters(plan, &table)?;
                     let mut changes = result_types::resolve(plan, attempt.session())?;
-                    if let Some(narrow) = change.narrow(attempt, state, &table)? {
+                    if let Some(narrow) = change.narrow(attempt, &table)? {
                         changes = narrow.project(&table, changes, true)?;
                     }
                     planned(state, &table, changes, WriteKind::Change(form))?

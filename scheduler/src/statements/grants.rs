@@ -15,7 +15,6 @@ use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     identity::Role,
-    release::ClusterVersion,
     sql_text::{Text, Verb, significant},
 };
 use ancho_frontend::{caller::Caller, request::RequestContext};
@@ -163,9 +162,6 @@ impl GrantStatement {
 
     pub(crate) fn needs(&self, state: &ClusterState) -> Result<Vec<Need>> {
         let admin = || Need::Role(Role::Admin, self.name());
-        if state.cluster_version() < ClusterVersion::V4 {
-            return Ok(vec![admin()]);
-        }
         Ok(match &self.what {
             Granted::Roles { names, .. } => {
                 let need =
@@ -194,7 +190,6 @@ impl GrantStatement {
 
     pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
         let (state, request) = (engine.state().await?, &engine.request);
-        state.require(ClusterVersion::V2, self.name())?;
         if self.what == Granted::ReadFiles {
             return self.change_readers(engine, &state).await.map(|()| 0);
         }
@@ -205,11 +200,6 @@ impl GrantStatement {
             _ => None,
         });
         let Some(commands) = released.collect::<Option<Vec<Command>>>() else {
-            let is_default = matches!(self.what, Granted::Defaults(_));
-            state.require(
-                ClusterVersion::V4,
-                if is_default { self.name() } else { "a grant of a role, or on a column" },
-            )?;
             return Box::pin(engine.change_access(&state, changes, caller)).await.map(|()| 0);
         };
         for command in commands {
@@ -224,7 +214,6 @@ impl GrantStatement {
 
     async fn change_readers(&self, engine: &StatementContext, state: &ClusterState) -> Result<()> {
         let users = self.grantees(&engine.request, state)?;
-        state.require(ClusterVersion::V3, "the privilege READ FILES")?;
         let is_for_users = !users.contains(EVERYONE);
         let command = Command::GrantReadFiles { revoke: self.revoke, users: users.into_iter().collect() };
         propose(engine.node(), command).await?;
@@ -241,11 +230,10 @@ impl GrantStatement {
 
     fn grantees(&self, request: &RequestContext, state: &ClusterState) -> Result<BTreeSet<String>> {
         let users = resolved(&self.users, request);
-        let is_current = state.cluster_version() >= ClusterVersion::V4;
         let exists = |name: &str| match (&self.what, name) {
             (Granted::ReadFiles, EVERYONE) => true,
             (Granted::Roles { .. }, EVERYONE) => false,
-            _ => state.user(name).is_some() || (is_current && state.has_grantee(name)),
+            _ => state.user(name).is_some() || state.has_grantee(name),
         };
         match users.iter().find(|name| !exists(name)) {
             Some(name) => Err(Error::not_found(format!(
@@ -385,7 +373,6 @@ impl GrantStatement {
             }
         }
         if are_sequences(state, on, &objects)? {
-            state.require(ClusterVersion::V4, "a privilege on a sequence")?;
             possible = OF_SEQUENCES.into();
             if named.is_some_and(|named| !named.is_subset(&possible)) {
                 let text = "the privileges on a sequence are USAGE, SELECT and UPDATE";

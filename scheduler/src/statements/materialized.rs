@@ -5,7 +5,6 @@ use ancho_control::state::{ClusterState, Command, DropBehavior, Table, TableName
 use ancho_core::{
     error::{Condition, Error, Result},
     ids::TableId,
-    release::ClusterVersion,
     spec::{
         DatasetSpec,
         query::{QueryOwner, StoredQuery},
@@ -83,7 +82,6 @@ impl Materialized {
         state: &Arc<ClusterState>,
         caller: &Caller,
     ) -> Result<u64> {
-        state.require(ClusterVersion::V3, self.name())?;
         match self {
             Self::Create { view, .. } if view.if_not_exists && state.has_relation(&view.name) => Ok(0),
             Self::Create { view, options, with_data } => {
@@ -150,7 +148,7 @@ async fn refresh_within(
     (name, spec): (&TableName, &DatasetSpec),
     caller: &Caller,
 ) -> Result<u64> {
-    if refresh.may_be_incremental(spec) {
+    if InTransaction::may_be_incremental(spec) {
         engine.lock_for_refresh(name).boxed().await?;
     }
     // The lock may have given the transaction a newer snapshot.

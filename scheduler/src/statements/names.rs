@@ -5,7 +5,7 @@ use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, ObjectChange, TableName},
 };
-use ancho_core::{error::Result, ignored, release::ClusterVersion, sql_text::Text};
+use ancho_core::{error::Result, ignored, sql_text::Text};
 use ancho_planner::catalog::{
     names::{Names, of_parts},
     object_name,
@@ -42,7 +42,6 @@ impl StatementContext {
     pub(crate) async fn provide_schema(&self, name: &TableName) -> Result<()> {
         let Some(session) = self.request.session.as_ref().filter(|_| name.is_temporary()) else { return Ok(()) };
         let state = self.node().linearizable().await?;
-        state.require(ClusterVersion::V2, "a temporary table or view")?;
         let name = self.temporary.keep(session);
         if !state.has_schema(&name) {
             let create = ObjectChange::CreateTemporarySchema { name, scheduler: self.node().node_id() };

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use ancho_control::state::{Table, TableName, lookup::existing, relayout::RelayoutChange};
 use ancho_core::{
     error::{Condition, Error, Result},
-    release::ClusterVersion,
     sql_text::Text,
 };
 use ancho_frontend::caller::Caller;
@@ -50,7 +49,6 @@ impl PartitionBy {
     }
 
     pub(super) async fn run(&self, engine: &StatementContext, table: &Table, caller: &Caller) -> Result<()> {
-        engine.node().state().require(ClusterVersion::V3, "ALTER TABLE … PARTITION BY")?;
         match self {
             Self::Set(expressions) => set(engine, &table.name, expressions, caller).boxed().await,
             Self::Cancel => relayout::change(engine.node(), RelayoutChange::Cancel { table: table.id }).await.map(drop),

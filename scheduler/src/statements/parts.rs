@@ -6,7 +6,6 @@ use std::{sync::Arc, time::Duration};
 use ancho_control::state::ClusterState;
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    release::ClusterVersion,
     sql_text::Text,
 };
 use ancho_frontend::{
@@ -32,9 +31,6 @@ impl StatementContext {
         most: usize,
     ) -> Result<Option<Vec<LocatedPart>>> {
         let state = self.state().await?;
-        if state.cluster_version() < ClusterVersion::V3 {
-            return Ok(None);
-        }
         let attempt = self.announcing(&state)?;
         let Some(plan) = Box::pin(self.authorized_plan((&attempt, &state), sql, row)).await? else { return Ok(None) };
         let query = match Box::pin(attempt.divisible(plan.clone(), None)).await {

@@ -11,7 +11,6 @@ use ancho_control::state::ClusterState;
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::TableId,
-    release::ClusterVersion,
 };
 use ancho_frontend::{caller::Caller, session::Isolation};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
@@ -80,9 +79,6 @@ impl StatementContext {
             return Box::pin(self.attempts(|state, attempt| work(state, draws.lend(attempt)))).await;
         }
         let is_serializable = self.default_isolation() == Isolation::Serializable;
-        if is_serializable {
-            self.require_serializable().await?;
-        }
         let (mut losses, mut backoff) = (Losses::default(), Backoff::new(self.partition_wait()));
         let mut reserved: Option<Reserved> = None;
         loop {
@@ -139,7 +135,6 @@ impl StatementContext {
         let (mut takes_length, mut follows_name, mut follows_for) = (Vec::new(), false, false);
         for token in ancho_core::sql_text::significant(sql) {
             if follows_for && ["update", "share", "no", "key"].iter().any(|word| token.is(word)) {
-                self.node().state().require(ClusterVersion::V2, "FOR UPDATE or FOR SHARE in a transaction")?;
                 transaction.lock_rows();
                 break;
             }
@@ -154,14 +149,6 @@ impl StatementContext {
         Ok(())
     }
 
-    /// Refuses serializable writes below cluster version 2.
-    pub(super) async fn require_serializable(&self) -> Result<()> {
-        if self.node().state().cluster_version() >= ClusterVersion::V2 {
-            return Ok(());
-        }
-        self.node().linearizable().await?.require(ClusterVersion::V2, "serializable isolation")
-    }
-
     fn warn_of_dropped(&self, reads: &Reads) {
         for table in reads.dropped() {
             self.request.notices.warn(format!(
@@ -173,8 +160,7 @@ impl StatementContext {
     /// The tables to reserve for another run. None for a write-through, which would hold up the stream that it waits for.
     fn contended(&self, reads: &Reads) -> BTreeSet<TableId> {
         let state = self.node().state();
-        let target = reads.target().filter(|_| state.cluster_version() >= ClusterVersion::V2);
-        let Some(target) = target else { return BTreeSet::new() };
+        let Some(target) = reads.target() else { return BTreeSet::new() };
         // The writers that waited for a table that is being replaced would find it gone.
         let replaced = state.tables.get(&target).and_then(|table| table.load?.replaces);
         reads.set.table_ids_in(&state).into_iter().chain([target]).filter(|table| Some(*table) != replaced).collect()

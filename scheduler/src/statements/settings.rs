@@ -15,7 +15,7 @@ use ancho_core::{
 };
 use ancho_frontend::{
     service::StatementKind,
-    session::{Isolation, Session, Settings, commands::SessionCommand, listing, quoted, undo::Lasts},
+    session::{Session, Settings, commands::SessionCommand, listing, quoted, undo::Lasts},
 };
 use ancho_planner::catalog::{CATALOG, INFORMATION_SCHEMA, SYSTEM_SCHEMA};
 use arrow::{
@@ -145,9 +145,6 @@ impl StatementContext {
         }
         let mut wanted = Settings::default();
         wanted.set(name, value.as_deref())?;
-        if wanted.isolation == Some(Isolation::Serializable) {
-            self.require_serializable().await?;
-        }
         if let Some(class) = &wanted.workload_class {
             self.check_class(class).await?;
         }

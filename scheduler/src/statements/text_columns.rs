@@ -6,10 +6,8 @@ use ancho_core::{
     dialect::{Declared, SqlDialect},
     error::Result,
     postgres::Base,
-    release::ClusterVersion,
     text_types::{MarkedType, TextType},
 };
-use ancho_planner::distribute::topology::Topology;
 use ancho_semantics::functions::json;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::{
@@ -43,14 +41,11 @@ pub(super) fn replace_type(session: &SessionState, column: &mut ColumnDef) {
 }
 
 /// A planned column with its written type, or the length, precision, form or elements that this has in the session's dialect.
-///
-/// # Errors
-/// `Unsupported` while the cluster may have nodes that would not check its values.
 pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
     if let own @ Some(_) = enum_type(session, written) {
-        return with_type(session, field, own);
+        return Ok(with_type(field, own));
     }
-    let field = with_type(session, field, TextType::from_sql(written).map(MarkedType::Text))?;
+    let field = with_type(field, TextType::from_sql(written).map(MarkedType::Text));
     let own = match (json::element_type(written), SqlDialect::of(session.config()).is_postgresql()) {
         (Some(Base::Jsonb), true) => Some(MarkedType::JsonbList),
         (Some(_), _) => Some(MarkedType::JsonList),
@@ -58,35 +53,23 @@ pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) 
         (None, false) => None,
     };
     let precision = Precision::from_sql(written).or_else(|| written_microseconds(session, &field, written));
-    with_type(session, field, own.or(precision.map(MarkedType::Rounded)))
+    Ok(with_type(field, own.or(precision.map(MarkedType::Rounded))))
 }
 
 /// PostgreSQL's catalog tells `TIMESTAMP(6)` from `TIMESTAMP`, although they hold the same values.
 fn written_microseconds(session: &SessionState, field: &Field, written: &SqlType) -> Option<Precision> {
-    let topology = session.config().get_extension::<Topology>()?;
     // The pass `dialect_spellings` leaves these spellings only where the precision was written.
     let is_kept = matches!(written, SqlType::Timestamp(Some(6), TimezoneInfo::WithoutTimeZone | TimezoneInfo::Tz))
-        && SqlDialect::of(session.config()).is_postgresql()
-        && topology.state.require(ClusterVersion::V4, "a column's precision").is_ok();
+        && SqlDialect::of(session.config()).is_postgresql();
     Precision::new(6, field.data_type()).filter(|_| is_kept)
 }
 
-fn with_type(session: &SessionState, field: Field, own: Option<MarkedType>) -> Result<Field> {
-    let Some(own) = own else { return Ok(field) };
-    let (version, place) = match own {
-        MarkedType::JsonList
-        | MarkedType::JsonbList
-        | MarkedType::Rounded(_)
-        | MarkedType::Enum(_)
-        | MarkedType::EnumList(_) => (ClusterVersion::V4, ""),
-        _ if *field.data_type() != DataType::Utf8View => return Ok(field),
-        MarkedType::Text(_) => (ClusterVersion::V2, ""),
-        MarkedType::Declared(_) => (ClusterVersion::V3, " in the dialect postgresql"),
-    };
-    if let Some(topology) = session.config().get_extension::<Topology>() {
-        topology.state.require(version, &format!("a column of type {own}{place}"))?;
+fn with_type(field: Field, own: Option<MarkedType>) -> Field {
+    match own {
+        Some(MarkedType::Text(_) | MarkedType::Declared(_)) if *field.data_type() != DataType::Utf8View => field,
+        Some(own) => own.mark(field),
+        None => field,
     }
-    Ok(own.mark(field))
 }
 
 /// [`declared`] for each column of a schema, by position. One without a written type has that of its query.
@@ -98,10 +81,10 @@ pub(super) fn all_declared(
 ) -> Result<SchemaRef> {
     let mut fields = schema.fields().to_vec();
     for (at, field) in fields.iter_mut().enumerate() {
-        let (plain, mut marks) = (Field::clone(field), of_query.get(at).into_iter().flatten());
+        let (plain, marks) = (Field::clone(field), of_query.get(at).into_iter().flatten());
         *field = Arc::new(match written.get(at) {
             Some(written) => declared(session, plain, written)?,
-            None => marks.try_fold(plain, |field, own| with_type(session, field, Some(*own)))?,
+            None => marks.fold(plain, |field, own| with_type(field, Some(*own))),
         });
     }
     Ok(Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone())))

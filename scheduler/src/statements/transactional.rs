@@ -9,7 +9,6 @@ use ancho_core::{
     alter::ColumnChange,
     error::{Condition, Error, Result},
     ids::TableId,
-    release::ClusterVersion,
 };
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, future::BoxFuture};
@@ -24,16 +23,8 @@ use crate::{
     },
 };
 
-const WHAT: &str = "DDL that a rollback undoes";
-
 pub(super) fn not_undoable() -> Error {
     let text = "this change of a table cannot be rolled back; run it outside the transaction";
-    Error::unsupported(text).with(Condition::ActiveTransaction)
-}
-
-fn needs_drafts() -> Error {
-    let text = "below cluster version 4, a transaction can make this change only to a table that it has just created, \
-                before a write, a savepoint or DDL that depends on it; run it outside the transaction";
     Error::unsupported(text).with(Condition::ActiveTransaction)
 }
 
@@ -79,7 +70,8 @@ impl StatementContext {
 
     pub(super) async fn defer(&self, step: Step) -> Result<()> {
         let transaction = self.transaction().ok_or_else(|| Error::internal("DDL is deferred outside a transaction"))?;
-        self.state().await?.require(ClusterVersion::V3, WHAT)?;
+        // A transaction takes its snapshot at its first step.
+        self.state().await?;
         transaction.defer(&self.node().state(), step)
     }
 
@@ -108,7 +100,6 @@ impl StatementContext {
         owned: Option<(String, TableName)>,
     ) -> BoxFuture<'a, Result<Option<Command>>> {
         Box::pin(async move {
-            let has_drafts = self.node().state().cluster_version() >= ClusterVersion::V4;
             match &command {
                 Command::CreateTable(table) => {
                     if self.kept_for(table).await?.is_none() {
@@ -119,19 +110,11 @@ impl StatementContext {
                     return Ok(None);
                 }
                 Command::DropTable { .. } | Command::RenameTable { .. } | Command::ChangeObjects(_) => {}
-                _ if may_run_at_once(transaction, &command, has_drafts) => return Ok(Some(command)),
-                _ if has_drafts => {
+                _ if may_run_at_once(transaction, &command) => return Ok(Some(command)),
+                _ => {
                     let (table, _) = alteration(&command).ok_or_else(not_undoable)?;
                     return self.defer(Step::Alter { table, command: Box::new(command) }).await.map(|()| None);
                 }
-                // Defaults and indexes concern no stored row.
-                Command::AlterConstraints(change) if change.column.is_none() => {
-                    let before = self.state().await?.tables.get(&change.table).map(|table| table.constraints());
-                    if before.transpose()?.is_none_or(|before| before.named != change.constraints.named) {
-                        return Err(needs_drafts());
-                    }
-                }
-                _ => return Err(needs_drafts()),
             }
             let command = match owned {
                 Some((user, name)) => Command::Owned { user, name, command: Box::new(command) },
@@ -161,7 +144,6 @@ impl StatementContext {
     /// Checks that a table can be created, and returns the one that `IF NOT EXISTS` keeps instead.
     async fn kept_for(&self, table: &NewTable) -> Result<Option<TableId>> {
         let state = self.state().await?;
-        state.require(ClusterVersion::V3, WHAT)?;
         // The session's temporary schema may be newer than the snapshot.
         if table.name.is_temporary() && !state.has_schema(&table.name.schema) {
             return Ok(None);
@@ -196,14 +178,9 @@ fn alteration(command: &Command) -> Option<(TableId, Option<&ColumnChange>)> {
 
 /// Whether a command alters a new table in a way that the transaction's writes and steps do not depend on. Then the table
 /// needs no copy before the next write.
-fn may_run_at_once(transaction: &Transaction, command: &Command, has_drafts: bool) -> bool {
+fn may_run_at_once(transaction: &Transaction, command: &Command) -> bool {
     let Some((table, column)) = alteration(command) else { return false };
     // Grants, policies and views name columns too, and find the table only by the name that a step gives it.
-    let is_safe = |part: ColumnChange| match part {
-        ColumnChange::Drop { name } | ColumnChange::Rename { name, .. } => {
-            !has_drafts && !transaction.may_name_column(table, &name)
-        }
-        ColumnChange::Add { .. } | ColumnChange::Widen { .. } => true,
-    };
+    let is_safe = |part: ColumnChange| matches!(part, ColumnChange::Add { .. } | ColumnChange::Widen { .. });
     transaction.may_alter(table) && column.into_iter().flat_map(ColumnChange::parts).all(is_safe)
 }

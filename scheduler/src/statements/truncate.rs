@@ -1,9 +1,6 @@
 //! `TRUNCATE` of several tables, with `CASCADE`, and with `RESTART IDENTITY`.
 use ancho_control::state::{ClusterState, TableName};
-use ancho_core::{
-    error::{Error, Result},
-    release::ClusterVersion,
-};
+use ancho_core::error::{Error, Result};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::federation::writable;
 use futures::FutureExt;
@@ -63,9 +60,6 @@ impl StatementContext {
     pub(super) async fn restart(&self, truncate: &Change, caller: &Caller) -> Result<u64> {
         let (name, state) = (&truncate.table()?, self.state().await?);
         let has_sequences = !writable(&state, name)?.sequences().is_empty();
-        if has_sequences && self.transaction().is_some() {
-            state.require(ClusterVersion::V4, "TRUNCATE … RESTART IDENTITY in a transaction, or of several tables,")?;
-        }
         let rows = Box::pin(self.change(truncate, None, caller)).await?;
         if has_sequences {
             let restarted = self.write_attempts(|state, _| async move {

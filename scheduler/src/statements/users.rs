@@ -12,7 +12,6 @@ use ancho_core::{
     error::{Error, Result},
     identity::{Credential, Role, Secret},
     redact,
-    release::ClusterVersion,
 };
 use ancho_frontend::{
     request::{Principal, RequestContext},
@@ -143,7 +142,7 @@ impl UserStatement {
     pub(super) async fn run(&self, engine: &StatementContext, parameters: Option<&RecordBatch>) -> Result<u64> {
         let state = self.checked_state(engine).await?;
         let principal = &engine.request.principal;
-        let scram = engine.stores_scram && state.cluster_version() >= ClusterVersion::V3;
+        let scram = engine.stores_scram;
         let change = match self.clone() {
             Self::Create { name, password, role, if_not_exists } => {
                 let password_hash = hashed(password, parameters, scram).await?.applied_to(None);
@@ -168,7 +167,6 @@ impl UserStatement {
             Self::CreateKey { .. } => return Err(Error::invalid("CREATE API KEY returns the key; run it as a query")),
         };
         if engine.transaction().is_some() {
-            state.require(ClusterVersion::V4, &format!("{} in a transaction", self.name()))?;
             return Box::pin(engine.defer(Step::Apply(Box::new(Command::Users(change))))).await.map(|()| 0);
         }
         Box::pin(propose(engine.node(), Command::Users(change))).await?;
@@ -200,7 +198,6 @@ impl UserStatement {
             false => Box::pin(engine.node().linearizable()).await?,
         };
         self.authorize_request(&engine.request, &state)?;
-        state.require(ClusterVersion::V2, self.name())?;
         Ok(state)
     }
 }

@@ -7,7 +7,6 @@ use ancho_control::state::{
 use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Result},
-    release::ClusterVersion,
     spec::query::StoredQuery,
     sql_text::significant,
     text_types::MarkedType,
@@ -17,7 +16,7 @@ use ancho_planner::catalog::{
     functions::bind_calls, names::Names, object_name, scope::Scope, time_zone, views::ViewQuery,
 };
 use ancho_sql::{
-    ast::{file_calls, versions},
+    ast::file_calls,
     logical::text_types::enums_of_columns,
     parse::{as_of, statement::standard},
     redact::redacted,
@@ -48,8 +47,6 @@ pub struct CreateView {
     columns: Vec<(String, Location)>,
     /// The query as written. Printing a syntax tree does not always give the same query back.
     sql: String,
-    /// The cluster version that it needs, and for what.
-    new_form: Option<(ClusterVersion, String)>,
 }
 
 impl CreateView {
@@ -81,7 +78,6 @@ impl CreateView {
         let mut name = create.name.clone();
         names.created(&mut name, create.temporary).map_err(|error| error.at(span))?;
         let written = with_recursion(create, text, query_text(text)?.0).map_err(|error| error.at(span))?;
-        let new_form = versions::required_as_written(&create.query, &written);
         let sql = SqlDialect::parsing().view(written);
         Ok(Self {
             name: object_name(&name)?,
@@ -90,7 +86,6 @@ impl CreateView {
             if_not_exists: create.if_not_exists,
             columns: create.columns.iter().map(|column| (folded(&column.name), column.name.span.start)).collect(),
             sql,
-            new_form,
         })
     }
 
@@ -113,12 +108,6 @@ impl CreateView {
     pub(super) async fn planned(&self, engine: &StatementContext, state: &Arc<ClusterState>) -> Result<View> {
         self.check_no_secret()?;
         let dialect = SqlDialect::of_stored(&self.sql).0;
-        if dialect.is_postgresql() {
-            state.require(ClusterVersion::V3, "a view in the dialect postgresql")?;
-        }
-        if let Some((version, form)) = &self.new_form {
-            state.require(*version, &format!("a view with {form}"))?;
-        }
         let view = View {
             name: self.name.clone(),
             sql: self.sql.clone(),
@@ -134,7 +123,6 @@ impl CreateView {
             false => ViewQuery::parse(&view.sql, &Names::View(&view))?.statement,
         };
         let attempt = engine.announcing(state)?.with_extension(Arc::new(dialect));
-        let attempt = attempt.with_extension(Arc::new(versions::Storing(state.cluster_version())));
         let planning = futures::FutureExt::boxed(attempt.logical(statement, None));
         let plan = engine.caller().unless_gone(planning).await?;
         if !plan.get_parameter_names()?.is_empty() {

@@ -9,7 +9,6 @@ use ancho_control::{
 use ancho_core::{
     error::{Error, Result},
     machine::parse_size,
-    release::ClusterVersion,
     sql_text::{Text, significant},
 };
 use ancho_frontend::session::Settings;
@@ -137,7 +136,6 @@ fn option(parser: &mut Parser<'_>, name: &str) -> Result<(ClassOption, Option<u6
 impl StatementContext {
     pub(super) fn change_classes(&self, change: ClassChange) -> BoxFuture<'_, Result<u64>> {
         Box::pin(self.at_once(NAME, move |engine: Self| async move {
-            Box::pin(engine.node().linearizable()).await?.require(ClusterVersion::V4, NAME)?;
             propose(engine.node(), Command::WorkloadClasses(change)).await?;
             Ok(0)
         }))
@@ -147,7 +145,6 @@ impl StatementContext {
     pub(super) fn check_class<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let state = self.node().linearizable().await?;
-            state.require(ClusterVersion::V4, "SET workload_class")?;
             state.check_workload_class(&self.login_access(&state)?, name)
         })
     }
@@ -156,7 +153,6 @@ impl StatementContext {
     pub(super) fn check_group<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let state = self.node().linearizable().await?;
-            state.require(ClusterVersion::V4, "SET compute_group")?;
             if !state.has_compute_group(name) {
                 return Err(Error::not_found(format!("compute group {name} does not exist")));
             }

@@ -7,10 +7,7 @@ mod splits;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::{HashMap, HashSet},
-    sync::Arc,
-};
+use std::{collections::HashSet, sync::Arc};
 
 use ancho_core::{
     error::{Error, Result, is_corrupt_parquet, is_file_changed},
@@ -78,17 +75,6 @@ pub fn with_unsupported_types(
     let columns: Vec<Option<usize>> =
         schema.fields().iter().map(|field| table.schema.index_of(field.name()).ok()).collect();
     Ok(table.select(schema, &columns).into_provider())
-}
-
-/// The table with plain strings in place of its `JSON` and `UUID` columns, and a note that says `why`.
-#[must_use]
-pub fn with_plain_strings(files: Arc<dyn TableProvider>, why: &str) -> Arc<dyn TableProvider> {
-    let is_marked = |table: &&FileTable| table.schema.fields().iter().any(|field| !field.metadata().is_empty());
-    let Some(table) = FileTable::of(files.as_ref()).filter(is_marked) else { return files };
-    let plain = table.schema.fields().iter().map(|field| field.as_ref().clone().with_metadata(HashMap::new()));
-    let mut table = FileTable { schema: Arc::new(Schema::new(plain.collect::<Vec<_>>())), ..table.clone() };
-    table.notes.push(format!("columns of JSON and UUID are stored as TEXT, since {why}"));
-    table.into_provider()
 }
 
 /// The plan with each text file read from start to end by one stream. A write to a table with a primary key needs that

@@ -32,7 +32,7 @@ pub(super) struct StatementTicket {
     /// The announced schema, in the descriptor that a client polls with.
     #[prost(bytes = "bytes", tag = "104")]
     pub schema: Bytes,
-    /// A [`ResultPart`] as JSON. From cluster version 3 on, since older schedulers would send the whole result.
+    /// A [`ResultPart`] as JSON.
     #[prost(string, optional, tag = "105")]
     pub part: Option<String>,
 }

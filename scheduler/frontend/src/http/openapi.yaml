@@ -1131,7 +1131,7 @@ components:
             required: [id, url, state, draining, partitions, bytes]
             properties:
               id: { type: string }
-              name: { type: [string, "null"], description: Null before cluster version 3. It need not be unique. }
+              name: { type: [string, "null"], description: It need not be unique. }
               url: { type: string }
               state: { type: string }
               draining: { type: boolean }

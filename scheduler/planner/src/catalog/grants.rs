@@ -2,7 +2,7 @@
 use std::collections::BTreeSet;
 
 use ancho_control::state::{ClusterState, Securable};
-use ancho_core::{clock::now_ms, release::ClusterVersion};
+use ancho_core::clock::now_ms;
 
 use super::{
     arrays::{Columns, text_columns},
@@ -40,8 +40,7 @@ pub(super) fn columns(state: &ClusterState) -> Columns {
             remembered.insert([user, "dropped table", schema, table, privilege.name()].map(Some));
         }
     }
-    let readers = state.file_readers().filter(|_| state.cluster_version() >= ClusterVersion::V3);
-    let files = readers.map(|user| [Some(user), Some("files"), None, None, Some("READ FILES")]);
+    let files = state.file_readers().map(|user| [Some(user), Some("files"), None, None, Some("READ FILES")]);
     // The table keeps its five columns, so these name the role or the column beside the privilege.
     let members = state.memberships().map(|(member, role, is_admin)| {
         [Some(member), Some(if is_admin { "role with admin option" } else { "role" }), None, None, Some(role)]

@@ -21,4 +21,3 @@ pub(crate) mod shorthands;
 pub(crate) mod templates;
 pub(crate) mod time_forms;
 pub(crate) mod typed_operators;
-pub mod versions;

@@ -198,7 +198,6 @@ impl Binder<'_> {
             [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)] => "*".to_owned(),
             [FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table))] => {
                 if let Some(found) = self.columns_of_table(&table_name(table)?, scope)?[0].found.clone() {
-                    self.since_v4("count(table.*) over an outer join")?;
                     self.naming.is_as_written = true;
                     return Ok(vec![Expr::Column(found)]);
                 }

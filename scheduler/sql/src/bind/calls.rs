@@ -33,7 +33,7 @@ use super::{
     scope::{Scope, table_name},
 };
 use crate::{
-    ast::{shorthands, time_forms, versions},
+    ast::{shorthands, time_forms},
     dialect::calls::extract,
     on_demand,
     syntax::{self, contains, plain},
@@ -180,9 +180,6 @@ impl Binder<'_> {
                 return invalid(Condition::UnknownFunction, format!("function {name} does not take named arguments"));
             }
         };
-        if let Some(form) = versions::v4_form_of_arguments(name, &values) {
-            self.since_v4(&format!("{form} of {name}"))?;
-        }
         Ok(values)
     }
 

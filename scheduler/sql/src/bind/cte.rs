@@ -47,17 +47,12 @@ impl Binder<'_> {
                 {
                     let start = self.body(left, Role::Start, outer)?;
                     let start = self.with_common_types(start, left)?.renamed(&cte.alias.columns)?;
-                    self.check_names(&cte.alias, &start)?;
                     let added = Added::of(&cte.query)?;
                     let (start, carrying) = (self.with_first_values(start, &added, outer)?, added.carrying(right)?);
                     let step = carrying.as_ref().unwrap_or(right.as_ref());
                     self.recursion(&name, start, *set_quantifier, step, &added, outer).at(|| right.span())?
                 }
-                _ => {
-                    let rows = self.query(&cte.query, Role::Inner, outer)?;
-                    self.check_names(&cte.alias, &rows)?;
-                    rows.renamed(&cte.alias.columns)?
-                }
+                _ => self.query(&cte.query, Role::Inner, outer)?.renamed(&cte.alias.columns)?,
             };
             self.ctes.push((name.clone(), rows.settled().called(&name)?));
         }

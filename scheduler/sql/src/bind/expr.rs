@@ -32,7 +32,7 @@ use super::{
     types::SqlType,
 };
 use crate::{
-    ast::{booleans, calls, row_values, shorthands, templates::filled, versions},
+    ast::{booleans, calls, row_values, shorthands, templates::filled},
     dialect::{numbers, typed},
     syntax::{self, function_name},
 };
@@ -220,11 +220,6 @@ impl Binder<'_> {
         self.order_enum_lists(&mut expr, scope)?;
         let zone = self.session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00");
         let expr = typed::adapt(expr, scope.schema, zone)?;
-        if self.session.config().get_extension::<versions::Storing>().is_some()
-            && has(&expr, |part| matches!(part, Expr::ScalarFunction(call) if versions::is_bound_since_v4(call.name())))
-        {
-            self.since_v4("a call with these arguments")?;
-        }
         Ok(self.with_registered_type(expr, scope.schema))
     }
 

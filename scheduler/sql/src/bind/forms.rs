@@ -114,7 +114,6 @@ impl Binder<'_> {
                 if self.is_column_of_units(name, folded(unit), rest.len(), scope) {
                     return Ok(None);
                 }
-                self.since_v4(&format!("a unit without quotes in {name}"))?;
                 self.naming.is_as_written = true;
                 Some(with(string(&folded(unit)), rest))
             }

@@ -88,20 +88,9 @@ impl Binder<'_> {
             false => self.table_of(table, before, outer),
         };
         let rows = rows.at(|| table.span())?.settled();
-        if let TableFactor::Table { alias: Some(alias), args: None, .. }
-        | TableFactor::Derived { alias: Some(alias), .. }
-        | TableFactor::NestedJoin { alias: Some(alias), .. } = table
-        {
-            self.check_names(alias, &rows)?;
-        }
         check_columns(&rows.plan).at(|| table.span())?;
         self.has_text_types |= rows.columns.iter().any(|own| own.sql_type != SqlType::Arrow);
         Ok((rows, is_lateral))
-    }
-
-    pub(super) fn check_names(&self, alias: &ast::TableAlias, rows: &Relation) -> Result<()> {
-        let is_partial = (1..rows.columns.len()).contains(&alias.columns.len());
-        if is_partial { self.since_v4("names for only some columns of a table") } else { Ok(()) }
     }
 
     fn table_of(&mut self, table: &TableFactor, before: &[&Relation], outer: Option<&Scope<'_>>) -> Result<Relation> {

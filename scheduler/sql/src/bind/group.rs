@@ -211,7 +211,6 @@ impl Binder<'_> {
                 elements.push(self.keys_of_set(set, self.is_postgresql(), scope)?);
                 continue;
             };
-            self.since_v4("ROLLUP or CUBE inside of GROUPING SETS")?;
             let inner = inner.into_iter().map(|element| self.keys_of_set(from_ref(element), true, scope));
             let inner = inner.collect::<Result<Vec<_>>>()?;
             elements.extend(self.written_sets(&inner, is_cube)?);
@@ -236,7 +235,6 @@ impl Binder<'_> {
         for key in set {
             match unnested(key) {
                 ast::Expr::Tuple(list) if has_lists => {
-                    self.since_v4("a list inside of a grouping set")?;
                     keys.extend(self.keys_of_set(list, true, scope)?);
                 }
                 _ => keys.push(self.key(key, true, scope)?),
@@ -349,9 +347,6 @@ impl Binder<'_> {
             for column in grouping.ungrouped(value)? {
                 match columns.iter().find(|own| own.column == column || own.found.as_ref() == Some(&column)) {
                     Some(own) if grouping.determines(own, plan.schema()) => {
-                        if grouping.has_sets() {
-                            self.since_v4("a column that the keys of grouping sets decide on")?;
-                        }
                         let key = Expr::Column(column);
                         grouping.listed.extend(push_new(&mut grouping.keys, &key).then_some(key));
                     }

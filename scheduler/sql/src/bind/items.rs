@@ -290,7 +290,6 @@ impl Binder<'_> {
             ..Item::new(Bound { expr: own.value(), sql_type: own.sql_type, span }, own.name.clone(), Source::Wildcard)
         }));
         for item in items.iter_mut().filter(|_| depth > 0) {
-            self.since_v4("table.* of an outer query")?;
             item.expr = self.as_outer(take(&mut item.expr), level)?;
         }
         for replaced in options.opt_replace.iter().flat_map(|replace| &replace.items) {

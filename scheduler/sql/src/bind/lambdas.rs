@@ -25,11 +25,14 @@ use super::{
     expr::{has, is_aggregate, is_unnest, is_window, unnested},
     scope::Scope,
 };
-use crate::{
-    ast::versions::V4_WITH_LAMBDA,
-    syntax::{contains, function_name, is_subquery, plain},
-};
+use crate::syntax::{contains, function_name, is_subquery, plain};
 
+/// The functions whose argument is a lambda, or is evaluated like one.
+#[rustfmt::skip]
+const WITH_LAMBDA: &[&str] = &[
+    "any_match", "array_any_match", "array_filter", "array_first", "array_transform", "filter", "list_any_match",
+    "list_filter", "list_first", "list_transform", "transform", "transform_values", "try",
+];
 const TRANSFORM: &str = "array_transform";
 const TRANSFORM_VALUES: &str = "transform_values";
 
@@ -78,7 +81,7 @@ fn names_of(parameters: &ast::Expr) -> Option<Vec<String>> {
 pub fn lambda_of(call: &ast::Function) -> Option<(&ast::Expr, Vec<String>)> {
     let [_, lambda] = arguments_of(call) else { return None };
     let name = function_name(call)?;
-    let lambda = plain(lambda).filter(|_| V4_WITH_LAMBDA.contains(&name.as_str()))?;
+    let lambda = plain(lambda).filter(|_| WITH_LAMBDA.contains(&name.as_str()))?;
     Some((lambda, take_parameters(&mut lambda.clone())?))
 }
 

@@ -128,7 +128,7 @@ impl Binder<'_> {
                 Ok(lit(text))
             }
             Value::DollarQuotedString(text) => Ok(lit(&text.value)),
-            Value::UnicodeStringLiteral(text) => self.since_v4("a string with Unicode escapes").map(|()| lit(text)),
+            Value::UnicodeStringLiteral(text) => Ok(lit(text)),
             Value::Boolean(truth) => Ok(lit(*truth)),
             Value::Null => Ok(lit(ScalarValue::Null)),
             Value::HexStringLiteral(digits) => Ok(lit(bytes(digits)?)),

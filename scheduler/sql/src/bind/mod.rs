@@ -53,7 +53,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_core::{dialect::SqlDialect, error::Error, release::ClusterVersion};
+use ancho_core::{dialect::SqlDialect, error::Error};
 use arrow::datatypes::FieldRef;
 use datafusion::{
     common::{ResolvedTableReference, ScalarValue, TableReference},
@@ -84,7 +84,6 @@ use self::{
     statement::Insertion,
     types::SqlType,
 };
-use crate::ast::versions::Storing;
 
 /// What the binder asks of the catalog besides the session's tables and functions. A session has one as the extension
 /// `Box<dyn Catalog>`, or else has no keys and no SQL functions.
@@ -271,14 +270,6 @@ impl<'a> Binder<'a> {
 
     fn is_postgresql(&self) -> bool {
         self.dialect.is_postgresql()
-    }
-
-    /// Refuses a form in SQL that is to be stored, if a scheduler of the cluster might not know it.
-    fn since_v4(&self, form: &str) -> Result<()> {
-        if let Some(cluster) = self.session.config().get_extension::<Storing>() {
-            cluster.0.require(ClusterVersion::V4, &format!("storing {form}"))?;
-        }
-        Ok(())
     }
 
     fn defined_function(&mut self, name: &TableReference, arguments: usize) -> FoundFunction {

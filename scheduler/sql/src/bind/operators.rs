@@ -216,8 +216,6 @@ impl Binder<'_> {
             let mut bytes = ast::Expr::clone(pattern);
             if syntax::is_string(&bytes) {
                 bytes = shorthands::cast(bytes, ast::DataType::Bytea);
-            } else {
-                self.since_v4("LIKE of two binary strings")?;
             }
             value = self.function(LETTERS)?.call(vec![value]);
             respelled = Some(Box::new(function(LETTERS, vec![bytes])));
@@ -273,7 +271,7 @@ impl Binder<'_> {
             chain = rest;
             let mut field_access = self.step_of(step, scope)?;
             if let GetFieldAccess::NamedStructField { name: ScalarValue::Utf8(Some(name)) } = &mut field_access {
-                *name = self.field_name(&value, name, scope.schema)?;
+                *name = self.field_name(&value, name, scope.schema);
             }
             // The typed rules see a `JSONB` only in a call that returns one.
             let is_jsonb = matches!(field_access, GetFieldAccess::ListIndex { .. })

@@ -130,7 +130,6 @@ impl Binder<'_> {
         let count = self.bind(written, &Scope::new(&[], &none, outer))?.of_row("LIMIT or OFFSET")?;
         self.seek_in_count(&count, written.span())?;
         if count.contains_outer() {
-            self.since_v4("a LIMIT or OFFSET that refers to the outer query")?;
             let own = type_of(&count, &none);
             if own.is_decimal() || own.is_floating() {
                 return Ok(Some(assigned(self.dialect, count, &DataType::Int64, &none)?));

@@ -93,7 +93,6 @@ impl Binder<'_> {
         let table = TableReference::bare(name);
         let innermost = scope.levels().enumerate().find(|(_, level)| level.columns.iter().any(|own| own.is_of(&table)));
         let Some((depth, level)) = innermost else { return Ok(None) };
-        self.since_v4("the row of a table")?;
         self.naming.is_as_written = true;
         let columns = self.columns_of_table(&table, level)?;
         if let Some(only) = columns.first().filter(|first| first.is_scalar) {
@@ -113,7 +112,6 @@ impl Binder<'_> {
             match field {
                 FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => values.push(self.expr(value, scope)?),
                 FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table)) => {
-                    self.since_v4("table.* in a row")?;
                     values.extend(self.columns_of_table(&table_name(table)?, scope)?.iter().map(|own| own.value()));
                 }
                 other => return invalid(Condition::Syntax, format!("a row does not take {other}")),
@@ -124,17 +122,16 @@ impl Binder<'_> {
     }
 
     /// The name that a field has in the struct. PostgreSQL calls those of a row `f1`, `f2`, ….
-    pub(super) fn field_name(&self, value: &Expr, name: &str, schema: &DFSchema) -> Result<String> {
+    pub(super) fn field_name(&self, value: &Expr, name: &str, schema: &DFSchema) -> String {
         if self.is_postgresql()
             && let Some(at) = name.strip_prefix('f').and_then(|number| number.parse::<usize>().ok()?.checked_sub(1))
             && let DataType::Struct(fields) = type_of(value, schema)
             && at < fields.len()
             && fields.iter().enumerate().all(|(index, field)| *field.name() == format!("c{index}"))
         {
-            self.since_v4(&format!("the field {name} of a row"))?;
-            return Ok(format!("c{at}"));
+            return format!("c{at}");
         }
-        Ok(name.to_owned())
+        name.to_owned()
     }
 
     /// A member of a JSON value. Rows that are not written out in it are marked, so that their fields become `f1`, `f2`, ….

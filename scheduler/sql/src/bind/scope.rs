@@ -363,10 +363,10 @@ pub(super) fn table_name(name: &ast::ObjectName) -> Result<TableReference> {
 impl Binder<'_> {
     /// The value that a name of one or more parts stands for.
     pub(super) fn name(&mut self, parts: &[String], scope: &Scope<'_>) -> Result<Expr> {
-        let with_fields = |value: Expr, used: usize, binder: &Self| -> Result<Expr> {
-            parts[used..].iter().try_fold(value, |whole, part| {
-                let name = binder.field_name(&whole, part, scope.schema)?;
-                Ok(get_field(whole, name))
+        let with_fields = |value: Expr, used: usize, binder: &Self| -> Expr {
+            parts[used..].iter().fold(value, |whole, part| {
+                let name = binder.field_name(&whole, part, scope.schema);
+                get_field(whole, name)
             })
         };
         // A parameter after the name of its function.
@@ -374,10 +374,10 @@ impl Binder<'_> {
             && self.calls_deep > 0
             && let Some(local) = scope.local(&format!("{function}.{parameter}"))
         {
-            return with_fields(self.copy(local)?, 2, self);
+            return Ok(with_fields(self.copy(local)?, 2, self));
         }
         if let Some(local) = scope.local(&parts[0]) {
-            return with_fields(self.copy(local)?, 1, self);
+            return Ok(with_fields(self.copy(local)?, 1, self));
         }
         let bare = if let [name] = parts { Some(name.as_str()) } else { None };
         for (depth, level) in scope.levels().enumerate() {
@@ -392,7 +392,7 @@ impl Binder<'_> {
                 return if depth == 0 { Ok(value) } else { self.as_outer(value, level) };
             }
             if let Some((column, used)) = input? {
-                return with_fields(self.reference(column, &column.name, level, depth)?, used, self);
+                return Ok(with_fields(self.reference(column, &column.name, level, depth)?, used, self));
             }
         }
         // A copy of a volatile value would be another value.
@@ -403,7 +403,7 @@ impl Binder<'_> {
         }
         for (depth, level) in scope.levels().enumerate() {
             if let Some((column, used)) = level.column(parts, true)? {
-                return with_fields(self.reference(column, &parts[used - 1], level, depth)?, used, self);
+                return Ok(with_fields(self.reference(column, &parts[used - 1], level, depth)?, used, self));
             }
         }
         if let Some(table) = bare.filter(|_| self.is_postgresql())
@@ -428,7 +428,6 @@ impl Binder<'_> {
                 let Some((column, _)) = found.filter(|(own, at)| *at == used && own.sql_type == SqlType::Json) else {
                     continue;
                 };
-                self.since_v4("a key after a JSON column and a dot")?;
                 self.naming.is_as_written = true;
                 let mut values = vec![self.reference(column, &column.name, level, depth)?];
                 values.extend(parts[used..].iter().map(|key| lit(key.as_str())));

@@ -47,7 +47,6 @@ impl Binder<'_> {
             );
         }
         if left.columns.is_empty() && op != SetOperator::Union {
-            self.since_v4(&format!("{op} of queries without columns"))?;
             // All their rows are equal.
             let constant = lit(true).alias(self.hidden_name("row"));
             let [left, right] = [left, right].map(|side| project(side.plan, vec![constant.clone()]).map(Relation::new));

@@ -88,7 +88,6 @@ impl Binder<'_> {
                 && let ScalarValue::Utf8(Some(digits)) = number.cast_to(&DataType::Utf8)?
                 && digits.starts_with(|first: char| first.is_ascii_digit())
             {
-                self.since_v4("a frame whose offset is an expression")?;
                 **offset = ast::Expr::value(ast::Value::Number(digits, false));
             }
         }

@@ -79,19 +79,6 @@ pub fn parse_unlocated<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Re
     })
 }
 
-/// Whether the text has a type such as `ARRAY(INT)`, which the syntax tree does not tell from `ARRAY<INT>`.
-pub(crate) fn has_array_in_parentheses(sql: &str) -> bool {
-    let angles = |all: &[TokenWithSpan]| all.iter().filter(|own| own.token == Token::Lt).count();
-    let written = limits::with_dialect(sql.len(), |dialect| tokens(dialect, sql)).unwrap_or_default();
-    angles(&written) < angles(&builtin_names::rewritten(written))
-}
-
-/// Whether the text has a form that the syntax tree does not show, and that only [`query_forms`] makes readable.
-pub(crate) fn has_query_form(sql: &str) -> bool {
-    let written = limits::with_dialect(sql.len(), |dialect| tokens(dialect, sql)).and_then(asof_join::marked);
-    !query_forms::replacements(&written.unwrap_or_default()).is_empty()
-}
-
 fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {
     parser_over(dialect, rewritten(tokens)?)
 }

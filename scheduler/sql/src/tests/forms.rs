@@ -4,7 +4,6 @@ use std::sync::Arc;
 use ancho_core::{
     dialect::SqlDialect,
     error::{Condition, Culprit, Error},
-    release::ClusterVersion,
 };
 use arrow::array::{Float64Array, Int64Array, RecordBatch};
 use datafusion::{
@@ -19,7 +18,7 @@ use datafusion_proto::bytes::{physical_plan_from_bytes, physical_plan_to_bytes};
 
 use super::database::{Database, Definitions, lines, on_large_stack};
 use crate::{
-    ast::{clauses::restore_cross_joins, versions::Storing},
+    ast::clauses::restore_cross_joins,
     bind::{BindError, Sought, SqlFunction},
     logical::parameters::bind,
     parse::parse_query,
@@ -209,48 +208,11 @@ async fn a_wrong_call_of_a_template_says_what_it_takes() {
 }
 
 #[tokio::test]
-async fn a_column_of_units_needs_no_new_cluster_version() {
-    let mut database = database(SqlDialect::Ancho).await;
-    database.session.config_mut().set_extension(Arc::new(Storing(ClusterVersion::V3)));
+async fn a_column_of_units_hides_the_unit_of_its_name() {
+    let database = database(SqlDialect::Ancho).await;
     let sql = "SELECT datediff(month, DATE '2024-01-01', DATE '2024-03-01') FROM (SELECT # AS month) q";
     assert_eq!(rows(&database, &sql.replace('#', "'day'")).await.unwrap(), ["60"]);
-    let error = Error::from(database.plan(&sql.replace('#', "1")).await.unwrap_err());
-    assert!(error.message.contains("a unit without quotes in datediff needs cluster version"), "{error}");
-}
-
-#[tokio::test]
-async fn a_stored_truncation_by_a_column_needs_version_4() {
-    let mut database = database(SqlDialect::Ancho).await;
-    database.session.config_mut().set_extension(Arc::new(Storing(ClusterVersion::V3)));
-    let sql = "SELECT # FROM (SELECT 'day' AS u, INTERVAL '1 hour' AS i, TIMESTAMP '2024-01-01 10:00:00' AS t) q";
-    for call in ["date_trunc(lower('DAY'), t)", "date_bin(INTERVAL '1 hour', t, TIMESTAMP '2020-01-01 00:00:00')"] {
-        database.plan(&sql.replace('#', call)).await.unwrap();
-    }
-    for call in ["date_trunc(u, t)", "date_bin(i, t)", "date_bin(INTERVAL '1 hour', t, t)"] {
-        let error = Error::from(database.plan(&sql.replace('#', call)).await.unwrap_err());
-        assert!(error.message.contains("a column as the unit, stride or origin"), "{error}");
-    }
-}
-
-#[tokio::test]
-async fn only_arguments_that_version_3_cannot_plan_are_held_back() {
-    let mut database = database(SqlDialect::PostgreSql).await;
-    database.session.config_mut().set_extension(Arc::new(Storing(ClusterVersion::V3)));
-    for call in
-        ["lag(id, 1 + 1) OVER ()", "lag(id, (SELECT 1)) OVER ()", "ntile(2) OVER ()", "date_trunc((SELECT 'day'), d)"]
-    {
-        database.bound(database.parse(&format!("SELECT {call} FROM x")).unwrap().0).await.unwrap();
-    }
-    for call in [
-        "lag(id, boss)",
-        "lead(id, (SELECT boss))",
-        "lag(id, (EXISTS (SELECT 1))::int)",
-        "ntile(NULL)",
-        "ntile(NULL::int)",
-    ] {
-        let error = Error::from(database.plan(&format!("SELECT {call} OVER () FROM x")).await.unwrap_err());
-        assert!(error.message.contains("needs cluster version"), "{call}: {error}");
-    }
+    assert_eq!(rows(&database, &sql.replace('#', "1")).await.unwrap(), ["2"]);
 }
 
 #[tokio::test]

@@ -5,7 +5,6 @@ use ancho_control::{
 };
 use ancho_core::{
     error::{Error, Result},
-    release::ClusterVersion,
     spec::{DatasetSpec, Document, environment_notices, results_cache::ResultsCacheOptions},
 };
 use serde_json::{Value, json};
@@ -31,7 +30,7 @@ impl Applier<'_> {
         Box::pin(self.engine.check_spec(&spec)).await?;
         Box::pin(queries::applying::resolve(&*self.engine.node().linearizable().await?, &mut spec.datasets)).await?;
         let caches = match results_cache {
-            Some(options) => Box::pin(self.set_results_cache(options, &mut warnings)).await?,
+            Some(options) => Box::pin(self.set_results_cache(options)).await?,
             None => None,
         };
         Box::pin(datasets::catalogs::admit(self.engine, &catalogs)).await?;
@@ -47,7 +46,6 @@ impl Applier<'_> {
             }
         }
         let state = self.engine.node().linearizable().await?;
-        warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| dataset.fit_to(state.cluster_version())));
         warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| comparisons::settle_mapping(&state, dataset)));
         warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
         warnings.extend(datasets::streams::triggers_notice(&state, &spec.datasets, &catalogs));
@@ -87,16 +85,9 @@ impl Applier<'_> {
     }
 
     /// Returns whether the cache is on, if this changed its settings.
-    async fn set_results_cache(
-        &self,
-        options: Option<ResultsCacheOptions>,
-        warnings: &mut Vec<String>,
-    ) -> Result<Option<bool>> {
+    async fn set_results_cache(&self, options: Option<ResultsCacheOptions>) -> Result<Option<bool>> {
         let state = self.engine.node().state();
-        if state.cluster_version() < ClusterVersion::V3 {
-            // Earlier releases accepted the keys with a warning.
-            warnings.push("runtime.caching: it has no effect before cluster version 3".to_owned());
-        } else if state.results_cache() != options {
+        if state.results_cache() != options {
             propose(self.engine.node(), Command::SetResultsCache { options }).await?;
             return Ok(Some(options.is_some()));
         }

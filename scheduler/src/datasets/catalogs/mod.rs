@@ -13,7 +13,6 @@ use ancho_control::{
 };
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    release::ClusterVersion,
     spec::{CatalogSpec, ClusterSpec, DatasetSpec},
 };
 use ancho_sources::discovery::Findings;
@@ -27,11 +26,10 @@ const LISTING_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often an apply that waits makes sure that the cluster still has a leader.
 const LEADER_CHECK: Duration = Duration::from_secs(10);
 
-/// Checks that the cluster can take these catalogs, and that the user may name their locations.
+/// Checks that the user may declare these catalogs and name their locations.
 pub(crate) async fn admit(engine: &StatementContext, catalogs: &[CatalogSpec]) -> Result<()> {
     for spec in catalogs {
         let state = engine.node().linearizable().await?;
-        state.require(ClusterVersion::V3, "a catalog")?;
         state.check_owns_source(&spec.name)?;
         let datasets = vec![DatasetSpec { name: spec.name.clone(), ..spec.template()? }];
         let shared = ClusterSpec { name: None, snapshots: None, datasets, warnings: Vec::new() };

@@ -67,17 +67,13 @@ pub(crate) fn incrementally<'a>(engine: &'a StatementContext, spec: &'a DatasetS
                 Err(reason) => Outcome::Declined(reason),
             })
         });
-        tried(engine, spec, Box::pin(refreshed)).await
+        tried(spec, Box::pin(refreshed)).await
     })
 }
 
 /// Runs an incremental refresh, unless the dataset never has one.
-pub(super) async fn tried(
-    engine: &StatementContext,
-    spec: &DatasetSpec,
-    refresh: BoxFuture<'_, Result<Outcome>>,
-) -> Result<Outcome> {
-    if let Some(reason) = obstacle(&engine.node().state(), spec) {
+pub(super) async fn tried(spec: &DatasetSpec, refresh: BoxFuture<'_, Result<Outcome>>) -> Result<Outcome> {
+    if let Some(reason) = obstacle(spec) {
         return Ok(Outcome::Declined(reason.to_owned()));
     }
     refresh.await.map_err(|error| error.context(&format!("loading {}", spec.source.from)))
@@ -174,7 +170,7 @@ async fn derive(
         Err(reason) => return declined(reason),
     };
     let planned = plan::plan(reader, state, &attempt, spec).await?;
-    let maintenance = Maintenance::of(state, &attempt, spec, &planned)?;
+    let maintenance = Maintenance::of(&attempt, spec, &planned)?;
     let changed_meaning =
         "the definition of a table, view, function or policy that the query uses changed, or the release did";
     let incremental = match maintenance.of_table(view) {

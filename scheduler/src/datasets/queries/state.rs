@@ -10,7 +10,6 @@ use ancho_core::{
     alter::visible,
     error::{Error, ErrorKind, Result},
     ids::TableId,
-    release::ClusterVersion,
     spec::{DatasetSpec, query::RefreshMethod},
 };
 use ancho_planner::{attempt::Attempt, catalog::changes::TableVersion, incremental::Incremental, refusal::PlanError};
@@ -36,18 +35,15 @@ pub(crate) struct Stored {
     /// With the table's hidden columns.
     pub(crate) rows: LogicalPlan,
     pub(crate) basis: Option<Basis>,
-    pub(crate) report: Option<RefreshReport>,
+    pub(crate) report: RefreshReport,
 }
 
 impl Maintenance {
     /// # Errors
-    /// `Unsupported` if `refresh_method` asks for what the query or the cluster cannot do.
-    pub(crate) fn of(state: &ClusterState, attempt: &Attempt, spec: &DatasetSpec, planned: &Planned) -> Result<Self> {
+    /// `Unsupported` if `refresh_method` asks for what the query cannot do.
+    pub(crate) fn of(attempt: &Attempt, spec: &DatasetSpec, planned: &Planned) -> Result<Self> {
         let method = spec.refresh_method();
-        if method != RefreshMethod::Auto {
-            state.require(ClusterVersion::V4, "refresh_method")?;
-        }
-        let found = match obstacle(state, spec) {
+        let found = match obstacle(spec) {
             Some(reason) => Err(reason.to_owned()),
             None => incremental(attempt, planned),
         };
@@ -102,7 +98,7 @@ impl Maintenance {
                 (without_state(query, table)?, None, RefreshReport { reason: Some(reason), ..RefreshReport::default() })
             }
         };
-        Ok(Stored { rows, basis, report: (state.cluster_version() >= ClusterVersion::V4).then_some(report) })
+        Ok(Stored { rows, basis, report })
     }
 }
 
@@ -124,11 +120,10 @@ fn incremental(attempt: &Attempt, planned: &Planned) -> Result<Incremental, Stri
 }
 
 /// Why no query of this dataset is refreshed incrementally.
-pub(super) fn obstacle(state: &ClusterState, spec: &DatasetSpec) -> Option<&'static str> {
+pub(super) fn obstacle(spec: &DatasetSpec) -> Option<&'static str> {
     let options = spec.refresh();
     let expires = options.retention_period.is_some() || options.retention_filter.is_some();
     let reasons = [
-        (state.cluster_version() < ClusterVersion::V4, "the cluster's version is below 4"),
         (spec.refresh_method() == RefreshMethod::Full, "refresh_method is full"),
         (!spec.is_view(), "it is a localpod dataset, not a view"),
         (spec.appends(), "refresh_mode is append"),

@@ -1,6 +1,6 @@
 //! A refresh of a materialized view as a part of a transaction. Its end, and an incremental one's position, commit with it.
 use ancho_control::state::{ClusterState, StagedChange, StagedRefresh, Table, definitions::Step};
-use ancho_core::{clock::now_ms, error::Result, ids::TableId, release::ClusterVersion, spec::DatasetSpec};
+use ancho_core::{clock::now_ms, error::Result, ids::TableId, spec::DatasetSpec};
 use ancho_frontend::caller::Caller;
 use futures::future::BoxFuture;
 use uuid::Uuid;
@@ -29,8 +29,8 @@ impl<'a> InTransaction<'a> {
     }
 
     /// Whether the refresh of this view may be incremental.
-    pub(crate) fn may_be_incremental(&self, spec: &DatasetSpec) -> bool {
-        obstacle(&self.engine.node().state(), spec).is_none()
+    pub(crate) fn may_be_incremental(spec: &DatasetSpec) -> bool {
+        obstacle(spec).is_none()
     }
 
     /// Stages the view's change.
@@ -46,7 +46,7 @@ impl<'a> InTransaction<'a> {
                     Err(reason) => Ok(Outcome::Declined(reason)),
                 }
             });
-            tried(self.engine, spec, Box::pin(refreshed)).await
+            tried(spec, Box::pin(refreshed)).await
         });
         plan::watched(spec.query(), work)
     }
@@ -69,8 +69,7 @@ impl<'a> InTransaction<'a> {
     /// # Errors
     /// The transaction has too many steps.
     pub(crate) fn record_full(&self, view: TableId, rows: u64) -> Result<()> {
-        let is_supported = self.engine.node().state().cluster_version() >= ClusterVersion::V4;
-        if is_supported { self.defer(view, rows, None) } else { Ok(()) }
+        self.defer(view, rows, None)
     }
 
     fn defer(&self, view: TableId, rows: u64, change: Option<StagedChange>) -> Result<()> {

@@ -8,7 +8,6 @@ use ancho_control::{
 };
 use ancho_core::{
     error::{ErrorKind, Result},
-    release::ClusterVersion,
     spec::DatasetSpec,
 };
 use futures::future::BoxFuture;
@@ -97,7 +96,7 @@ async fn record(
     result: &Result<Value>,
 ) -> Result<()> {
     let (state, name) = (node.state(), TableName::of_dataset(&spec.name));
-    if state.cluster_version() < ClusterVersion::V2 || (spec.source.is_published() && claimed.is_none()) {
+    if spec.source.is_published() && claimed.is_none() {
         return Ok(());
     }
     let end = match result {

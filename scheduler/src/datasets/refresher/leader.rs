@@ -10,7 +10,6 @@ use ancho_core::{
     compute::Compute,
     duty::{Wakeups, fail_on_panic},
     error::{Error, Result},
-    release::ClusterVersion,
 };
 use futures::FutureExt;
 use serde_json::Value;
@@ -47,9 +46,6 @@ pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute, concurr
         // First, so that the state has the end of every task that is gone.
         leader.collect_ended();
         let state = engine.node().state();
-        if state.cluster_version() < ClusterVersion::V2 {
-            continue;
-        }
         wakeups.again_if(!leader.tasks.is_empty() || state.refresh_states().any(|(_, known)| known.run.is_some()));
         leader.end_abandoned(&state).await;
         if !state.executors.values().any(Executor::may_take) {

@@ -10,7 +10,6 @@ use ancho_control::{
 use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
-    release::ClusterVersion,
     spec::{DatasetSpec, refresh::RefreshSql},
 };
 use ancho_planner::options::PlanOptions;
@@ -39,8 +38,7 @@ pub(crate) async fn refresh(engine: &StatementContext, name: &str) -> Result<Val
     let node = engine.node();
     let state = node.linearizable().await?;
     let spec = declared(&state, name)?;
-    let is_recorded = state.cluster_version() >= ClusterVersion::V2 && Policy::of(&spec).is_refreshed;
-    if !is_recorded {
+    if !Policy::of(&spec).is_refreshed {
         drop(state);
         let spec = for_refresh(spec);
         let result = Box::pin(Applier::new(engine).dataset(&spec, true)).await;
@@ -69,11 +67,10 @@ pub(crate) enum Cancelled {
 /// Ends the refresh that runs, and drops a pending retry or request.
 ///
 /// # Errors
-/// `NotFound`; `Invalid` for a table that is no dataset; `Unsupported` at cluster version 1.
+/// `NotFound`; `Invalid` for a table that is no dataset.
 pub(crate) async fn cancel(engine: &StatementContext, name: &str) -> Result<Option<Cancelled>> {
     let state = engine.node().linearizable().await?;
     let policy = Policy::of(&declared(&state, name)?);
-    state.require(ClusterVersion::V2, "cancelling a refresh")?;
     let before = state.refresh_state(name).and_then(|known| known.latest());
     let was_pending = datasets(&state).iter().any(|found| found.name == name && found.is_pending(&policy, now_ms()));
     step(engine.node(), name, RefreshStep::Cancel).await?;
@@ -88,12 +85,10 @@ pub(crate) async fn cancel(engine: &StatementContext, name: &str) -> Result<Opti
 /// Replaces the `refresh_sql` of a dataset until its next apply or the cluster's next start-up, and asks for a refresh.
 ///
 /// # Errors
-/// `NotFound`; `Invalid` for SQL that the spec could not have; `Unsupported` at cluster
-/// version 1.
+/// `NotFound`; `Invalid` for SQL that the spec could not have.
 pub(crate) async fn override_sql(engine: &StatementContext, name: &str, sql: String) -> Result<()> {
     let state = engine.node().linearizable().await?;
     let spec = declared(&state, name)?;
-    state.require(ClusterVersion::V2, "changing refresh_sql")?;
     if !Policy::of(&spec).is_refreshed {
         return Err(Error::invalid(format!(
             "refresh_sql can be changed only for accelerated datasets with refresh_mode full or append, and {name} is none"

@@ -6,7 +6,7 @@ use ancho_control::{
     refresh,
     state::{ClusterState, Command},
 };
-use ancho_core::{error::Result, release::ClusterVersion};
+use ancho_core::error::Result;
 use tokio::time::{Instant, sleep};
 
 use super::{Specs, millis};
@@ -27,7 +27,7 @@ async fn try_announce(node: &RaftNode, started: Instant) -> Result<()> {
     let refresh = due_at_startup(&state);
     let is_overridden = state.refresh_states().any(|(_, known)| known.refresh_sql.is_some());
     let matters = is_overridden || !refresh.is_empty();
-    if !matters || state.cluster_version() < ClusterVersion::V2 || node.is_learner(node.node_id()) {
+    if !matters || node.is_learner(node.node_id()) {
         return Ok(());
     }
     let voters = node.member_urls().into_keys().filter(|id| !node.is_learner(*id)).count();

@@ -7,7 +7,6 @@ use ancho_control::{
 };
 use ancho_core::{
     clock::now_ms,
-    release::ClusterVersion,
     source::remote::kafka::{self, position::TopicPosition},
     spec::{DatasetSpec, refresh::ReadyState},
 };
@@ -119,10 +118,7 @@ pub(crate) fn not_ready(state: &ClusterState) -> Vec<String> {
             Some(table) if waits_for_append(state, table) => "has not been refreshed since it was restored",
             Some(_) => continue,
         };
-        // Probes that were set up for release 0.1.0 must not start to fail because of the datasets that it accepted.
-        if DatasetSpec::from_definition(dataset.definition)
-            .is_ok_and(|spec| spec.since() > ClusterVersion::V1 && !spec.is_materialized_view())
-        {
+        if DatasetSpec::from_definition(dataset.definition).is_ok_and(|spec| !spec.is_materialized_view()) {
             reasons.push(format!("dataset {} {reason}", dataset.name));
         }
     }

@@ -1,11 +1,10 @@
 //! Opens the files of a dataset with the types that it declares or has stored.
 use std::sync::Arc;
 
-use ancho_connectors::file::{Listing, with_plain_strings, with_unsupported_types};
+use ancho_connectors::file::{Listing, with_unsupported_types};
 use ancho_control::state::Table;
 use ancho_core::{
     error::{ErrorKind, Result},
-    release::ClusterVersion,
     source::SourceSpec,
     spec::DatasetSpec,
     table_options::UnsupportedTypeAction,
@@ -13,7 +12,7 @@ use ancho_core::{
 use ancho_exec::plan::file_scan::FileScanExec;
 use ancho_files::Columns;
 use ancho_files::scan::ScanFile;
-use ancho_planner::{catalog::definition::with_storable_types, distribute::topology::Topology};
+use ancho_planner::catalog::definition::with_storable_types;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{catalog::TableProvider, execution::SessionState};
 
@@ -42,10 +41,6 @@ pub(super) async fn open_files(
         }
         (opened, _) => opened?,
     };
-    // A scheduler of an earlier release would take a `JSON` or `UUID` column for a change of the source.
-    let topology = session.config().get_extension::<Topology>();
-    let is_mixed = topology.is_some_and(|topology| topology.state.require(ClusterVersion::V4, "JSON").is_err());
-    let files = if is_mixed { with_plain_strings(files, "the cluster is below version 4") } else { files };
     match UnsupportedTypeAction::of(&spec.acceleration.params) {
         UnsupportedTypeAction::Error => Ok(files),
         action => with_unsupported_types(files, |schema| with_storable_types(schema, action)),

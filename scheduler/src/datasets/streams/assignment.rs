@@ -5,7 +5,7 @@ use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::Command,
 };
-use ancho_core::{duty::Wakeups, release::ClusterVersion};
+use ancho_core::duty::Wakeups;
 use tokio::time::Instant;
 
 use super::{
@@ -25,9 +25,6 @@ pub(crate) async fn run(node: RaftNode, peers: Peers) {
     let (mut heard, mut next_probe) = (BTreeMap::<u64, Instant>::new(), Instant::now());
     loop {
         let state = wakeups.next().await;
-        if state.cluster_version() < ClusterVersion::V3 {
-            continue;
-        }
         definitions.read(&state);
         if !definitions.is_empty() {
             if Instant::now() >= next_probe {

@@ -27,10 +27,10 @@ pub(super) struct Checkpoint {
     /// and so fails even if the position is the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     altered_from: Option<u64>,
-    /// The table's new copy needs a person, so the other datasets of its source do not wait for it. From cluster version 4 on.
+    /// The table's new copy needs a person, so the other datasets of its source do not wait for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) copy_fails: bool,
-    /// Why the stream might miss changes. From cluster version 4 on.
+    /// Why the stream might miss changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) missed: Option<String>,
 }

@@ -184,7 +184,7 @@ pub(super) fn table_for(
     };
     let key = &keyed.acceleration.primary_key;
     if key.is_empty() {
-        keyless::check(spec, source.follows_without_key() && subscription::shares_logs(engine.node()), &schema)?;
+        keyless::check(spec, source.follows_without_key(), &schema)?;
     }
     if spec.acceleration.primary_key.is_empty() {
         columns::check_source_key(&schema, key)?;
@@ -216,12 +216,7 @@ async fn load(
     let (table, subscriber) = (loadable(&state, id)?, subscription::name(&state.cluster_id, id));
     let progress = engine.loads().begin(table.name.to_string());
     subscription::record(engine.node(), &subscriber, spec).await?;
-    let shares_logs = subscription::shares_logs(engine.node());
-    source.limit_positions(state.cluster_version());
-    let initial = match shares_logs {
-        true => source.join(&subscriber, &table.primary_key).await?,
-        false => source.subscribe(&subscriber, &table.primary_key).await?,
-    };
+    let initial = source.join(&subscriber, &table.primary_key).await?;
     // The stream reports only what changes after the subscription.
     let (now, before) = (initial.table.schema(), &table.schema.0);
     let changed = |cause: String| Error::unavailable(format!("the source changed while it was subscribed to: {cause}"));
@@ -238,7 +233,7 @@ async fn load(
         return loaded.map_err(|error| error.context(&format!("loading {}", spec.source.from)));
     }
     let mut start = Checkpoint::at(&initial.position).replacing(id, None)?;
-    if !(shares_logs && source.group().is_some() && initial.position.order.is_some()) {
+    if source.group().is_none() || initial.position.order.is_none() {
         return read(engine, spec, (id, &progress), initial, engine.writer().with_positions(vec![start])).boxed().await;
     }
     // The source must keep its log from here on, and no more.

@@ -46,7 +46,7 @@ async fn try_evolve(
     let unknown = || Error::invalid("the stored rows may differ from the source's");
     let stored = Checkpoint::of(state, id).filter(|stored| stored.halt.is_none()).ok_or_else(unknown)?;
     let (table, position) = (loadable(state, id)?, stored.position());
-    if source.replays() || !subscription::shares_logs(engine.node()) {
+    if source.replays() {
         return Err(unknown());
     }
     let (wanted, followed) = {

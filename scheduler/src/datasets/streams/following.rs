@@ -2,7 +2,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_control::state::ClusterState;
-use ancho_core::{compute::Compute, duty::Wakeups, release::ClusterVersion};
+use ancho_core::{compute::Compute, duty::Wakeups};
 use futures::FutureExt;
 use tokio::{sync::watch, time::Instant};
 use tokio_util::task::AbortOnDropHandle;
@@ -10,7 +10,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{
     CHECK_EVERY, LOOK_EVERY, Streamed,
     definitions::{Definitions, GroupKey},
-    group, spawn_on, subscription,
+    group, spawn_on,
 };
 use crate::context::StatementContext;
 
@@ -23,8 +23,6 @@ const CONFIRM_LIMIT: Duration = Duration::from_secs(5);
 struct RunningGroup {
     datasets: watch::Sender<Vec<Arc<Streamed>>>,
     dedicated: bool,
-    /// Streams open again when an upgrade lets them share a log.
-    shares_logs: bool,
     task: AbortOnDropHandle<()>,
 }
 
@@ -75,7 +73,7 @@ impl Following {
 
     fn look(&mut self, is_current: bool) {
         let node = self.engine.node();
-        let (state, leads) = (node.state(), node.leadership().borrow().is_leader);
+        let state = node.state();
         self.definitions.read(&state);
         let mut groups: BTreeMap<GroupKey, Vec<Arc<Streamed>>> = BTreeMap::new();
         for (key, dataset) in self.definitions.iter() {
@@ -87,24 +85,16 @@ impl Following {
             let named = datasets.iter().filter(|dataset| newest.get(&dataset.spec.name) == Some(&dataset.table));
             named.chain(datasets).find_map(|dataset| state.stream_schedulers().get(&dataset.spec.name).copied())
         };
-        groups.retain(|_, datasets| match state.cluster_version() >= ClusterVersion::V3 {
-            // A restored copy would use the original's subscriptions.
-            _ if state.is_copy() => false,
-            true => is_current && scheduler(datasets) == Some(node.node_id()),
-            false => leads,
-        });
+        // A restored copy would use the original's subscriptions.
+        groups.retain(|_, datasets| !state.is_copy() && is_current && scheduler(datasets) == Some(node.node_id()));
         self.follow(groups);
     }
 
     fn follow(&mut self, groups: BTreeMap<GroupKey, Vec<Arc<Streamed>>>) {
         let mut former = std::mem::take(&mut self.groups);
-        let shares_logs = subscription::shares_logs(self.engine.node());
         for (key, datasets) in groups {
             let dedicated = datasets.iter().any(|dataset| dataset.spec.refresh().dedicated_thread_pool);
-            let running = match former
-                .remove(&key)
-                .filter(|g| (g.dedicated, g.shares_logs) == (dedicated, shares_logs) && !g.task.is_finished())
-            {
+            let running = match former.remove(&key).filter(|g| g.dedicated == dedicated && !g.task.is_finished()) {
                 Some(running) => {
                     let is_same =
                         running.datasets.borrow().iter().map(Arc::as_ptr).eq(datasets.iter().map(Arc::as_ptr));
@@ -117,7 +107,7 @@ impl Following {
                     let (datasets, listed) = watch::channel(datasets);
                     let work = group::run(Arc::clone(&self.engine), listed);
                     let task = spawn_on(DUTY, self.threads(dedicated), work.boxed());
-                    RunningGroup { datasets, dedicated, shares_logs, task }
+                    RunningGroup { datasets, dedicated, task }
                 }
             };
             self.groups.insert(key, running);

@@ -9,7 +9,6 @@ use ancho_core::{
     clock::now_ms,
     error::{Error, Result},
     ids::TableId,
-    release::ClusterVersion,
     spec::Writes,
 };
 use ancho_sources::changes::Position;
@@ -320,10 +319,7 @@ impl Member {
     pub(super) fn position_after(&self, batch: &Batch) -> Result<PositionUpdate> {
         let mut checkpoint = Checkpoint::at(&batch.position);
         checkpoint.lag_ms = batch.oldest_ms().map_or(0, |oldest| now_ms().saturating_sub(oldest));
-        if self.engine.node().state().cluster_version() >= ClusterVersion::V4 {
-            checkpoint.missed =
-                self.connection.as_ref().and_then(|connection| connection.backlog.lock().missed.clone());
-        }
+        checkpoint.missed = self.connection.as_ref().and_then(|connection| connection.backlog.lock().missed.clone());
         checkpoint.replacing(self.dataset.table, self.stored.clone())
     }
 

@@ -69,7 +69,6 @@ use ancho_core::{
     duty::catch_panic,
     error::{Error, ErrorKind, Result},
     ids::TableId,
-    release::ClusterVersion,
     source::remote::Remote,
     spec::{DatasetSpec, Writes},
 };
@@ -115,9 +114,7 @@ impl Streamed {
     /// Whether the other datasets of its source wait for its new copy, however long that takes.
     fn is_awaited(&self, state: &ClusterState) -> bool {
         let id = self.table;
-        // Before that version, nothing would tell them that the copy fails.
-        state.cluster_version() >= ClusterVersion::V4
-            && state.tables.get(&id).is_some_and(|table| table.load.is_none() && table.version > 0)
+        state.tables.get(&id).is_some_and(|table| table.load.is_none() && table.version > 0)
             && state.stream_status(id).is_none_or(|status| !status.commits_apart)
             && self.needs_copy(state)
             && (Checkpoint::stored(state, id).is_none_or(|stored| !stored.copy_fails) || is_being_copied(state, id))

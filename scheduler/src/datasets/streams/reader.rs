@@ -81,12 +81,7 @@ impl Reader {
         }
         drop(turn);
         let subscriber = subscription::name(&self.engine.node().state().cluster_id, self.table.id);
-        source.limit_positions(self.engine.node().state().cluster_version());
-        let stream = match subscription::shares_logs(self.engine.node()) {
-            true => source.follow_shared(&self.log, &subscriber, start, &followed).await,
-            false => source.follow(&subscriber, start, &followed).await,
-        };
-        stream.map_err(of_source)
+        source.follow_shared(&self.log, &subscriber, start, &followed).await.map_err(of_source)
     }
 
     async fn read(mut self) -> Result<Infallible, Fault> {

@@ -5,7 +5,6 @@ use ancho_control::state::{ClusterState, Table};
 use ancho_core::{
     error::{ErrorKind, Result},
     ids::TableId,
-    release::ClusterVersion,
     row_ids,
     spec::Writes,
 };
@@ -86,8 +85,7 @@ pub(super) async fn stage_on(
     let deletes_by_key = pieces.len() == 1
         && !batch.truncates()
         && !stored.primary_key.is_empty()
-        && !stored.partition_spec.is_numbered()
-        && state.cluster_version() >= ClusterVersion::V3;
+        && !stored.partition_spec.is_numbered();
     let is_direct = |piece: &[&Chunk]| piece.iter().all(|c| !c.lacks_values && (deletes_by_key || !c.has_deletes));
     let runs: Vec<(bool, &[Vec<&Chunk>])> =
         pieces.chunk_by(|a, b| is_direct(a) && is_direct(b)).map(|run| (is_direct(&run[0]), run)).collect();

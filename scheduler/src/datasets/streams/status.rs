@@ -8,11 +8,11 @@ use std::{
 use ancho_control::{
     raft::submit::propose,
     state::{
-        ClusterState, Command, RefreshStep, Table,
+        ClusterState, Command, Table,
         streams::{REPORT_EVERY_MS, REPORTED_LAG_MS, StreamChange, StreamStatus},
     },
 };
-use ancho_core::{clock::now_ms, duty::Wakeups, release::ClusterVersion};
+use ancho_core::{clock::now_ms, duty::Wakeups};
 
 use super::{checkpoint::Checkpoint, definitions::Definitions, metrics};
 use crate::context::StatementContext;
@@ -60,29 +60,17 @@ pub(crate) async fn run(engine: Arc<StatementContext>) {
 /// Brings the state in line with what this scheduler measures, and says whether that worked.
 pub(super) async fn report(engine: &StatementContext) -> bool {
     let _turn = engine.writer().streams().reporting.lock().await;
-    let commands = news(engine, &engine.node().state());
-    for command in commands {
-        if let Err(error) = propose(engine.node(), command).await {
-            tracing::debug!(%error, "the status of change streams could not be reported");
-            return false;
-        }
-    }
-    true
+    let Some(change) = news(engine, &engine.node().state()) else { return true };
+    let proposed = propose(engine.node(), Command::Streams(Box::new(change))).await;
+    proposed.inspect_err(|error| tracing::debug!(%error, "the status of change streams could not be reported")).is_ok()
 }
 
-fn news(engine: &StatementContext, state: &ClusterState) -> Vec<Command> {
+fn news(engine: &StatementContext, state: &ClusterState) -> Option<StreamChange> {
     let (scheduler, now) = (engine.node().node_id(), now_ms());
-    let (mut tables, mut log_bytes, mut steps, mut is_due) = (BTreeMap::new(), BTreeMap::new(), Vec::new(), false);
+    let (mut tables, mut log_bytes, mut is_due) = (BTreeMap::new(), BTreeMap::new(), false);
     for table in state.tables.values() {
         let Some(progress) = engine.writer().streams().get(table.id) else { continue };
         let since_ms = progress.since_ms(now).filter(|since| now.saturating_sub(*since) >= REPORTED_LAG_MS);
-        if state.cluster_version() < ClusterVersion::V3 {
-            if since_ms != state.stream_behind_since_ms(table, now) {
-                steps
-                    .push(Command::Refresh { dataset: table.name.to_string(), step: RefreshStep::Behind { since_ms } });
-            }
-            continue;
-        }
         let status = StreamStatus {
             scheduler,
             behind_since_ms: since_ms,
@@ -100,8 +88,9 @@ fn news(engine: &StatementContext, state: &ClusterState) -> Vec<Command> {
         }
         is_due = state.streams_reported_ms(scheduler).is_none_or(|at| now.saturating_sub(at) >= REPORT_EVERY_MS);
     }
-    if is_due || !tables.is_empty() || !log_bytes.is_empty() {
-        steps.push(Command::Streams(Box::new(StreamChange::Report { scheduler, tables, log_bytes })));
-    }
-    steps
+    (is_due || !tables.is_empty() || !log_bytes.is_empty()).then_some(StreamChange::Report {
+        scheduler,
+        tables,
+        log_bytes,
+    })
 }

@@ -11,7 +11,6 @@ use ancho_control::{
 use ancho_core::{
     error::{Error, Result},
     ids::TableId,
-    release::ClusterVersion,
     source::remote::{Remote, RemoteKind, postgres::wants_event_triggers},
     spec::{CatalogSpec, DatasetSpec, acceleration::DISABLED_MODE},
 };
@@ -41,11 +40,6 @@ pub(super) fn is_abandoned(state: &ClusterState, subscriber: &str) -> bool {
 
 fn table_of(subscriber: &str) -> Option<TableId> {
     subscriber.rsplit_once('_')?.1.parse().ok().map(TableId)
-}
-
-/// Whether the tables of a database share one log. An older release could not read their positions.
-pub(super) fn shares_logs(node: &RaftNode) -> bool {
-    node.state().cluster_version() >= ClusterVersion::V3
 }
 
 /// The subscriptions that share a log.
@@ -99,9 +93,6 @@ fn sources(node: &RaftNode, log: Option<&String>, counts: fn(&ClusterState, &Tab
 
 /// Frees what the source keeps for a subscriber whose table is gone, and the shared log with the last one.
 pub(super) async fn leave(node: &RaftNode, source: &dyn ChangeSource, subscriber: &str) -> Result<()> {
-    if !shares_logs(node) {
-        return source.unsubscribe(subscriber).await;
-    }
     // A deposed leader must not decide on its own state.
     node.linearizable().await?;
     let log = source.log(subscriber);
@@ -110,7 +101,7 @@ pub(super) async fn leave(node: &RaftNode, source: &dyn ChangeSource, subscriber
 
 /// Frees a shared log if all its tables wait for new copies, since no stream then confirms anything.
 pub(super) async fn free_unread(node: &RaftNode, source: &dyn ChangeSource, subscriber: &str) -> Result<()> {
-    let Some(log) = source.log(subscriber).filter(|_| shares_logs(node)) else { return Ok(()) };
+    let Some(log) = source.log(subscriber) else { return Ok(()) };
     node.linearizable().await?;
     let readers = || sources(node, Some(&log), |state, table| needed_from(state, table).is_some());
     if readers().is_empty() { source.leave(subscriber, &readers).await } else { Ok(()) }
@@ -140,12 +131,10 @@ pub(crate) fn triggers_notice(
         }
         false => "without event triggers",
     };
-    (state.cluster_version() >= ClusterVersion::V3).then(|| {
-        format!(
-            "{triggers}, set REPLICA IDENTITY FULL before you drop a primary key, or PostgreSQL rejects that table's \
+    Some(format!(
+        "{triggers}, set REPLICA IDENTITY FULL before you drop a primary key, or PostgreSQL rejects that table's \
              updates and deletes until Ancho notices"
-        )
-    })
+    ))
 }
 
 /// Records a subscription in the cluster state.
@@ -168,11 +157,10 @@ pub(super) async fn adopt(node: &RaftNode, table: &Table) -> Result<()> {
 }
 
 /// Keeps the subscription of a halted or failing stream from making the source's own writes fail.
-pub(super) async fn guard(dataset: Arc<Streamed>, subscriber: String, whole_log: bool) {
+pub(super) async fn guard(dataset: Arc<Streamed>, subscriber: String) {
     let source = &dataset.source;
-    let watch = || if whole_log { source.guard_log(&subscriber) } else { source.guard(&subscriber) };
     let mut backoff = pauses(FIRST_PAUSE, LONGEST_PAUSE);
-    while let Err(error) = watch().await {
+    while let Err(error) = source.guard_log(&subscriber).await {
         tracing::warn!(dataset = dataset.spec.name, subscriber, %error, "cannot check the subscription of a stopped stream");
         sleep(backoff.next().unwrap_or(LONGEST_PAUSE)).await;
     }

@@ -11,7 +11,6 @@ use ancho_core::{
     duty::Wakeups,
     error::{Error, ErrorKind, Result},
     ids::TableId,
-    release::ClusterVersion,
     spec::{DatasetSpec, Writes},
 };
 use futures::FutureExt;
@@ -108,17 +107,16 @@ impl Supervisor {
     async fn look(&mut self, state: &ClusterState) {
         self.known.read(state);
         let (mut outdated, mut unexplained) = (Vec::new(), Vec::new());
-        let (mut guards, shares_logs) =
-            (std::mem::take(&mut self.guards), subscription::shares_logs(self.engine.node()));
+        let mut guards = std::mem::take(&mut self.guards);
         for (_, dataset) in self.known.iter().filter(|(_, dataset)| is_shown(state, dataset)) {
             let name = &dataset.spec.name;
             let halt = Checkpoint::of(state, dataset.table).map(|checkpoint| checkpoint.halt);
             // A stream that cannot be opened does not watch its table either.
             if matches!(halt, Some(Some(_))) || state.troubles.contains_key(name) {
                 let subscriber = subscription::name(&state.cluster_id, dataset.table);
-                let log = dataset.source.log(&subscriber).filter(|_| shares_logs).unwrap_or_else(|| subscriber.clone());
+                let log = dataset.source.log(&subscriber).unwrap_or_else(|| subscriber.clone());
                 self.guards.entry(log).or_insert_with_key(|log| {
-                    let guard = subscription::guard(Arc::clone(dataset), subscriber, shares_logs);
+                    let guard = subscription::guard(Arc::clone(dataset), subscriber);
                     guards.remove(log).unwrap_or_else(|| AbortOnDropHandle::new(tokio::spawn(guard)))
                 });
             }
@@ -210,7 +208,7 @@ async fn check_history(spec: &DatasetSpec, cause: &str) -> Result<()> {
 /// Tells the scheduler of the table's group whether its copy needs a person.
 async fn note_copy_fails(node: &RaftNode, state: &ClusterState, id: TableId, fails: bool) -> Result<()> {
     let stored = Checkpoint::stored(state, id);
-    if state.cluster_version() < ClusterVersion::V4 || stored.as_ref().is_some_and(|it| it.copy_fails) == fails {
+    if stored.as_ref().is_some_and(|it| it.copy_fails) == fails {
         return Ok(());
     }
     let update = Checkpoint::with_copy_failing(stored, fails).replacing(id, state.position(id).map(str::to_owned))?;

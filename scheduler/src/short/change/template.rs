@@ -4,7 +4,6 @@ use std::sync::Arc;
 use ancho_control::state::{ClusterState, Table, TableName, policies::PolicyCommand};
 use ancho_core::{
     error::Result,
-    release::ClusterVersion,
     sql_text::{Shape, Text},
 };
 use ancho_exec::plan::changes::WriteForm;
@@ -61,10 +60,6 @@ impl Template {
         context: &RequestContext,
         shape: &Shape,
     ) -> Result<Option<(Arc<Self>, Arc<ClusterState>)>> {
-        // Before that version, an executor may not look up row IDs.
-        if runner.engine.node().state().cluster_version() < ClusterVersion::V4 {
-            return Ok(None);
-        }
         let found = runner.permitted_template(context, shape, |engine, text, parameters, state| async move {
             Box::pin(examine(&engine, &text, parameters, &state)).await
         });

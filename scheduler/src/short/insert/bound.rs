@@ -11,7 +11,6 @@ use std::sync::Arc;
 use ancho_control::state::ClusterState;
 use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
-    release::ClusterVersion,
     spec::Writes,
     sql_text::Text,
 };
@@ -172,14 +171,8 @@ impl StatementContext {
         Bound { rows: parameters, all }: &Bound<'_>,
         caller: &Caller,
     ) -> PlanResult<Tried> {
-        if caller.may_repeat() {
-            // A scheduler of an older release would take the count for that of one row, and apply the others again.
-            if state.cluster_version() < ClusterVersion::V2 {
-                return Ok(Tried::Declined);
-            }
-            if state.written.find(caller.request()).is_some() {
-                return Ok(Tried::FirstAlone);
-            }
+        if caller.may_repeat() && state.written.find(caller.request()).is_some() {
+            return Ok(Tried::FirstAlone);
         }
         let Ok(apart) = Box::pin(plan_apart(attempt, state, insert, None)).await else { return Ok(Tried::Declined) };
         let table = Arc::clone(&apart.plain.table);

@@ -10,7 +10,6 @@ use ancho_control::state::{ClusterState, Table, policies::PolicyCommand};
 use ancho_core::{
     dialect::SqlDialect,
     error::Result,
-    release::ClusterVersion,
     sql_text::{Shape, Text},
 };
 use ancho_frontend::{
@@ -109,11 +108,9 @@ impl Inserts {
         draws: &mut Option<Arc<Draws>>,
         caller: &Caller,
     ) -> Option<Result<i64>> {
-        let (node, context) = (runner.engine.node(), caller.context());
+        let context = caller.context();
         if parameters.map_or(0, RecordBatch::num_columns) != shape.placeholders
             || parameters.is_some_and(|row| row.num_rows() != 1 || encoded_bytes(row) > MAX_PARAMETER_BYTES)
-            // Before that version a commit records one request.
-            || node.state().cluster_version() < ClusterVersion::V2
         {
             return None;
         }

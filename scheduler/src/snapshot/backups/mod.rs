@@ -29,7 +29,6 @@ use tokio::{
     time::{Duration, Instant, sleep, sleep_until, timeout_at},
 };
 
-use self::upload::Uploader;
 use super::Publisher;
 use crate::write::Writer;
 
@@ -88,7 +87,6 @@ async fn record(node: &RaftNode, uploaded: Vec<NewBackup>) -> Result<()> {
 /// The uploads of one leader. Dropping it cancels them.
 #[derive(Default)]
 struct Rounds {
-    uploader: Uploader,
     tasks: JoinSet<Result<Vec<NewBackup>>>,
     running: HashMap<Id, BTreeSet<TableId>>,
     /// When the latest upload of a table failed.
@@ -98,12 +96,11 @@ struct Rounds {
 impl Rounds {
     fn start(&mut self, channels: &Channels, state: &Arc<ClusterState>) -> Vec<Id> {
         self.failed.retain(|id, _| state.tables.contains_key(id));
-        self.uploader.forget_dropped(state);
         let pausing = self.failed.iter().filter(|(_, at)| at.elapsed() < RETRY_PAUSE).map(|(id, _)| id);
         let busy: BTreeSet<TableId> = self.running.values().flatten().chain(pausing).copied().collect();
         let mut started = Vec::new();
         for group in state.due_backups().into_iter().filter(|group| group.is_disjoint(&busy)) {
-            let upload = self.uploader.clone().group(channels.clone(), Arc::clone(state), group.clone(), now_ms());
+            let upload = upload::group(channels.clone(), Arc::clone(state), group.clone(), None, now_ms());
             let task = self.tasks.spawn(fail_on_panic(DUTY, Box::pin(upload))).id();
             self.running.insert(task, group);
             started.push(task);
@@ -169,7 +166,7 @@ pub(crate) async fn complete_journals(node: RaftNode, channels: Channels) {
 pub(crate) async fn renew(publisher: &Publisher, table: TableId) -> Result<()> {
     let state = publisher.node().linearizable().await?;
     let group = state.backup_group(table);
-    let uploaded = Uploader::renewing(table).group(publisher.channels().clone(), state, group, now_ms()).await?;
+    let uploaded = upload::group(publisher.channels().clone(), state, group, Some(table), now_ms()).await?;
     // Under steady writes the leader records one every second, which a longer upload would never get ahead of.
     let state = publisher.node().linearizable().await?;
     let uploaded: Vec<NewBackup> = uploaded.into_iter().map(|new| state.rebase_backup(new)).collect();

@@ -30,7 +30,6 @@ use ancho_core::{
     clock::now_ms,
     error::Result,
     ids::{PartitionId, TableId},
-    release::ClusterVersion,
     snapshot::{SnapshotStore, names},
 };
 use futures::{StreamExt, stream};
@@ -76,7 +75,7 @@ fn due_tables(state: &ClusterState, now_ms: u64) -> BTreeSet<TableId> {
     }
     queues.retain(|_, (count, age_ms)| {
         let skipped = ((*count - 1) / SEGMENTS_PER_ROUND).min(MAX_SKIPPED_ROUNDS);
-        state.cluster_version() < ClusterVersion::V4 || Duration::from_millis(*age_ms) >= ARCHIVE_EVERY * skipped
+        Duration::from_millis(*age_ms) >= ARCHIVE_EVERY * skipped
     });
     queues.into_keys().collect()
 }

@@ -109,7 +109,7 @@ pub(crate) async fn clean_hourly(node: RaftNode, channels: Channels) {
 ///
 /// # Errors
 /// A store does not answer, or a manifest cannot be read: then nothing of that journal is removed. The others are cleaned.
-/// From cluster version 4 on, data files stay while an executor is up, since it cannot be asked from here.
+/// Data files stay while an executor is up, since it cannot be asked from here.
 pub async fn clean(store: &SnapshotStore, state: &ClusterState, grace: Duration) -> Result<usize> {
     let cluster = Offline(Arc::new(state.clone()));
     let round = Round { cluster: &cluster, store, stores: Mutex::default(), grace };

@@ -12,7 +12,6 @@ use ancho_core::{
     dialect::SqlDialect,
     error::{Condition, Error, Result},
     ids::WriteId,
-    release::ClusterVersion,
     sql_text::quoted_identifier,
     table_options::cold::is_of_cold_tier,
 };
@@ -55,8 +54,7 @@ impl StatementContext {
         Box::pin(async move {
             let transaction = self.transaction().ok_or_else(|| Error::internal("a copy outside a transaction"))?;
             let state = self.state().await?;
-            let keeps_id = state.cluster_version() >= ClusterVersion::V4;
-            let definition = definition(&state, former, &rewrite.table, keeps_id)?;
+            let definition = definition(&state, former, &rewrite.table)?;
             transaction.depend_on(former);
             let Begun::Load(load) = self.begin_pending(transaction, definition).boxed().await? else {
                 return Err(Error::internal("a table that was to be replaced was kept"));
@@ -73,9 +71,6 @@ impl StatementContext {
             });
             load.run(copied.boxed()).await.map_err(|error| self.hide_values(error, &former.name, true))?;
             let Table { schema_version, params_version, .. } = *former;
-            if !keeps_id {
-                return self.defer(Step::Rebuild { table: id, former: former.id, params_version }).await;
-            }
             let (change, write_id) = (ColumnChange::list(rewrite.parts.clone()), WriteId::new());
             let swap = TableSwap { copy: id, former: former.id, schema_version, params_version, change, write_id };
             self.defer(Step::Swap(Box::new(swap))).await?;
@@ -90,7 +85,7 @@ impl StatementContext {
         };
         let state = self.state().await?;
         let table = existing(&state, &rewrite.table.name)?;
-        let mut change = editable(&state, &table)?;
+        let mut change = editable(&table)?;
         change
             .restarts
             .extend(rewrite.restarts.keys().filter(is_old).map(|name| (name.clone(), rewrite.restarts[name])));
@@ -103,27 +98,23 @@ impl StatementContext {
 }
 
 /// The pending table that gets the rows.
-fn definition(state: &ClusterState, former: &Table, wanted: &Table, keeps_id: bool) -> Result<NewTable> {
+fn definition(state: &ClusterState, former: &Table, wanted: &Table) -> Result<NewTable> {
     let name = &former.name;
     if visible(&former.schema.0).fields().len() < former.schema.0.fields().len() {
         return Err(Error::conflict(format!(
             "another statement is adding a column to table {name}; try again after it"
         )));
     }
-    let has_snapshots = state.snapshots.published.get(&former.id).is_some_and(|all| !all.is_empty());
     let refused = [
         (former.dataset.is_some(), "is a dataset"),
-        (has_snapshots && !keeps_id, "has snapshots"),
         (state.relayout(former.id).is_some_and(|job| job.is_active() && !job.automatic), "is being repartitioned"),
     ];
     if let Some((_, why)) = refused.iter().find(|(holds, _)| *holds) {
         return Err(Error::unsupported(format!("this change needs a copy of table {name}, which {why}")));
     }
     let mut params = wanted.params.clone();
-    if keeps_id {
-        params.retain(|option, _| !is_of_cold_tier(option));
-        params.insert(COPY_OF.to_owned(), former.committed_id().to_string());
-    }
+    params.retain(|option, _| !is_of_cold_tier(option));
+    params.insert(COPY_OF.to_owned(), former.committed_id().to_string());
     let (schema, partitioning) = (Arc::clone(&wanted.schema.0), wanted.partition_spec.declared().to_vec());
     let copy = new_table(name.clone(), schema, partitioning, wanted.primary_key.clone(), params)?;
     Ok(NewTable { or_replace: true, ..copy })

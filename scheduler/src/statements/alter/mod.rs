@@ -27,7 +27,6 @@ use ancho_control::state::{
 };
 use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
-    release::ClusterVersion,
     sql_text::Text,
 };
 use ancho_frontend::caller::Caller;
@@ -189,9 +188,6 @@ impl AlterTable {
         }
         let Some(table) = self.table(&state)? else { return Ok(0) };
         check_stores_rows(table)?;
-        if self.actions.len() > 1 {
-            state.require(ClusterVersion::V4, "a list of changes in ALTER TABLE")?;
-        }
         // Release 0.2.0 lets a statement on its own drop a column that views use, and programs may replace them afterwards.
         let restricts = engine.dialect().is_postgresql() && (engine.transaction().is_some() || self.actions.len() > 1);
         let whole = Self { actions: parse::with_dependents(&self.actions, table, restricts)?, ..self.clone() };
@@ -277,14 +273,11 @@ impl AlterTable {
 /// recorded after the last step.
 async fn run_online(engine: &StatementContext, table: &Table, action: &Action, caller: &Caller) -> Result<Option<u64>> {
     let is_alone = engine.transaction().is_none();
-    // Before cluster version 4, a transaction adds a column only to a new table, and without a copy.
     // Filling updates each row, which a `NOT VALID` constraint might refuse.
     let may_update = table.constraints()?.named.values().all(|constraint| constraint.validated);
-    let fills = (is_alone && may_update) || engine.node().state().cluster_version() < ClusterVersion::V4;
-    let keeps_collation = |column: &NewColumn| {
-        super::indexes::declared::collation(&column.definition, engine.dialect()).is_some()
-            && engine.node().state().cluster_version() >= ClusterVersion::V4
-    };
+    let fills = is_alone && may_update;
+    let keeps_collation =
+        |column: &NewColumn| super::indexes::declared::collation(&column.definition, engine.dialect()).is_some();
     match action {
         Action::PartitionBy(_) | Action::ClusterBy(_) if !is_alone => return Err(super::transactional::not_undoable()),
         Action::PartitionBy(change) => change.run(engine, table, caller).boxed().await?,
@@ -335,7 +328,6 @@ async fn run_action(engine: &StatementContext, name: &TableName, action: &Action
             tune.run(engine, caller).boxed().await.map(drop)
         }
         Action::Secure(switch) => {
-            state.require(ClusterVersion::V4, "ROW LEVEL SECURITY")?;
             Need::Policies(name.clone()).check(&engine.access(&state)?, &state, engine.dialect())?;
             state.check_policy_table(name)?;
             let change = PolicyChange { table: name.clone(), action: *switch.clone(), settings: BTreeSet::new() };

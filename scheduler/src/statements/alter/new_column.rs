@@ -7,7 +7,6 @@ use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Error, Result},
     ids::WriteId,
-    release::ClusterVersion,
 };
 use arrow::{array::Array, datatypes::Field};
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::ColumnOption};
@@ -62,7 +61,7 @@ impl Plan {
         let mut plan = Self::new(table);
         let fills = plan.define_column(session, state, column).boxed().await?;
         check_served(state, table)?;
-        plan.declare_not_null(session, state).boxed().await?;
+        plan.declare_not_null(session).boxed().await?;
         if fills {
             let name = folded(&column.definition.name);
             let field = Field::clone(Shape::of(plan.table()).column(&name)?).with_name(working);
@@ -90,11 +89,8 @@ impl Plan {
                 format!("another statement is adding a column to table {}; try again after it", self.former.name);
             return Err(Error::conflict(text));
         }
-        if !column.can_be_added_online()? {
-            state.require(ClusterVersion::V4, "a new column with a key, or NOT NULL without a DEFAULT,")?;
-        }
         if self.define_column(session, state, column).boxed().await? {
-            self.require_copy(state, "filling a new column in a transaction")?;
+            self.begin_copy(state)?;
         }
         if let Some(key) = &column.key {
             self.add_key(state, key)?;
@@ -124,14 +120,13 @@ impl Plan {
         check_columns(table, &added).map_err(|error| error.at(column.name.span))?;
         let (mut fills, mut default) = (has_values(&declared), None);
         let command = if fills {
-            let mut change = editable(state, table)?;
+            let mut change = editable(table)?;
             if let Some((_, value)) = declared.defaults.first() {
                 let sql = default_sql(session, &field, value).await?;
                 let constant = defaults::constant(session, &field, &sql).boxed().await?;
                 if constant.as_ref().is_some_and(|value| value.logical_null_count() > 0) {
                     fills = false;
-                } else if state.cluster_version() >= ClusterVersion::V3
-                    && let Some(with_value) = constant.and_then(|value| ColumnChange::add_with_value(&field, &value))
+                } else if let Some(with_value) = constant.and_then(|value| ColumnChange::add_with_value(&field, &value))
                 {
                     (added, fills) = (with_value, false);
                 }
@@ -154,7 +149,7 @@ impl Plan {
             command_of(state, table, change)?
         } else {
             if !declared.constraints.is_empty() {
-                editable(state, table)?;
+                editable(table)?;
             }
             column_command(state, table, added)?
         };
@@ -169,7 +164,7 @@ impl Plan {
     }
 
     /// Keeps NULL out of the new `NOT NULL` columns. Earlier versions lack them, so without a copy a `CHECK` does that.
-    pub(super) async fn declare_not_null(&mut self, session: &SessionState, state: &ClusterState) -> Result<()> {
+    pub(super) async fn declare_not_null(&mut self, session: &SessionState) -> Result<()> {
         for name in std::mem::take(&mut self.not_null) {
             let Ok(index) = self.rewrite.index_of(&name) else { continue };
             if self.copies {
@@ -177,7 +172,7 @@ impl Plan {
                 self.rewrite.replace_field(field.with_nullable(false))?;
                 continue;
             }
-            let (table, mut change) = (self.table(), unchanged(state, self.table())?);
+            let (table, mut change) = (self.table(), unchanged(self.table())?);
             let constraints = &mut change.constraints;
             if table.generation()?.identities.contains_key(&name) {
                 continue;

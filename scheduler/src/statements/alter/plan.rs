@@ -14,7 +14,6 @@ use ancho_core::{
     error::{Condition, Error, Result},
     ids::{TableId, WriteId},
     partition::Partitioner,
-    release::ClusterVersion,
     table_options::TableOptions,
 };
 use ancho_planner::catalog::aggregates::check_filters;
@@ -92,7 +91,7 @@ impl Plan {
             if plan.keeps_dropped {
                 plan.change(state, ColumnChange::Drop { name: DROPPED.to_owned() })?;
             }
-            plan.declare_not_null(session, state).boxed().await?;
+            plan.declare_not_null(session).boxed().await?;
             if plan.copies {
                 check_filters(session, &plan.table().schema.0, &plan.table().params)?;
             }
@@ -122,7 +121,7 @@ impl Plan {
             generation: table.generation()?,
             restarts: restarts.clone(),
             unverified: unverified.iter().cloned().collect(),
-            ..editable(state, &self.former)?
+            ..editable(&self.former)?
         };
         change.base.constraints = table.constraints()?;
         change.base.indexes = changes_indexes.then(|| TableOptions::parse(&table.params).indexes);
@@ -135,7 +134,7 @@ impl Plan {
             Action::AddColumn(column) => {
                 let is_new = self.table().schema.0.index_of(&folded(&column.definition.name)).is_err();
                 self.add_column(session, state, column).boxed().await?;
-                if is_new { self.keep_collation(session, state, &column.definition) } else { Ok(()) }
+                if is_new { self.keep_collation(session, &column.definition) } else { Ok(()) }
             }
             Action::DropColumn { name, if_exists: true, .. } if self.table().schema.0.index_of(name).is_err() => Ok(()),
             Action::DropColumn { name, behavior, .. } => {
@@ -153,7 +152,7 @@ impl Plan {
             Action::ChangeType { column, using } => {
                 let plain = ColumnDef { options: Vec::new(), ..column.clone() };
                 self.change_type(session, state, &plain, using.as_deref()).boxed().await?;
-                self.keep_collation(session, state, column)
+                self.keep_collation(session, column)
             }
             Action::DropNotNull(column) => self.drop_not_null(session, state, column),
             Action::Edit(edit) => match edit.command(session, state, self.table()).boxed().await? {
@@ -172,20 +171,20 @@ impl Plan {
         }
     }
 
-    fn keep_collation(&mut self, session: &SessionState, state: &ClusterState, column: &ColumnDef) -> Result<()> {
+    fn keep_collation(&mut self, session: &SessionState, column: &ColumnDef) -> Result<()> {
         let (name, wanted) = (folded(&column.name), declared::collation(column, SqlDialect::of(session.config())));
-        self.edit_details(state, |details| details.columns.entry(name).or_default().collation = wanted)
+        self.edit_details(|details| details.columns.entry(name).or_default().collation = wanted)
     }
 
-    /// Takes a command only if the details change, and the cluster version can store them.
-    fn edit_details(&mut self, state: &ClusterState, edit: impl FnOnce(&mut Details)) -> Result<()> {
+    /// Takes a command only if the details change.
+    fn edit_details(&mut self, edit: impl FnOnce(&mut Details)) -> Result<()> {
         let before = self.table().constraints()?;
         let mut after = before.clone();
         after.edit_details(edit)?;
-        if after == before || state.cluster_version() < ClusterVersion::V4 {
+        if after == before {
             return Ok(());
         }
-        let mut change = unchanged(state, self.table())?;
+        let mut change = unchanged(self.table())?;
         change.constraints = after;
         self.take(Command::AlterConstraints(Box::new(change)))
     }
@@ -199,23 +198,17 @@ impl Plan {
     /// Makes a change that owners can make to the stored rows.
     pub(super) fn change(&mut self, state: &ClusterState, part: ColumnChange) -> Result<()> {
         check_columns(self.table(), &part)?;
-        state.require(part.since(), "this change of a column")?;
         let command = column_command(state, self.table(), part)?;
         self.take(command)
     }
 
-    /// Decides on a copy, which `what` needs.
-    pub(super) fn require_copy(&mut self, state: &ClusterState, what: &str) -> Result<()> {
-        state.require(ClusterVersion::V4, what)?;
-        self.begin_copy(state)
-    }
-
-    fn begin_copy(&mut self, state: &ClusterState) -> Result<()> {
+    /// Decides on a copy.
+    pub(super) fn begin_copy(&mut self, state: &ClusterState) -> Result<()> {
         if self.former.dataset.is_some() {
             let text = format!("table {} is a dataset, which its spec defines; change that", self.former.name);
             return Err(Error::unsupported(text));
         }
-        unchanged(state, &self.former)?;
+        unchanged(&self.former)?;
         self.copies = true;
         self.rewrite.forget_automatic_layout();
         Ok(())
@@ -224,7 +217,7 @@ impl Plan {
     fn rename_column(&mut self, state: &ClusterState, name: &str, to: &str) -> Result<()> {
         let rename = ColumnChange::Rename { name: name.to_owned(), to: to.to_owned() };
         self.not_null.iter_mut().filter(|column| *column == name).for_each(|column| to.clone_into(column));
-        if state.cluster_version() < ClusterVersion::V4 || !partitions_by(self.table(), name)? {
+        if !partitions_by(self.table(), name)? {
             return self.change(state, rename);
         }
         // The expressions of a layout never change, since its history is read by them.
@@ -240,7 +233,7 @@ impl Plan {
 
     /// Drops the indexes and the primary key that have a column.
     fn drop_indexes_of(&mut self, state: &ClusterState, column: &String) -> Result<()> {
-        if state.cluster_version() < ClusterVersion::V4 || self.former.dataset.is_some() {
+        if self.former.dataset.is_some() {
             return Ok(());
         }
         if self.table().primary_key.contains(column) {
@@ -251,7 +244,7 @@ impl Plan {
             return Ok(());
         }
         indexes.retain(|index| !index.contains(column));
-        let mut change = unchanged(state, self.table())?;
+        let mut change = unchanged(self.table())?;
         let names = change.constraints.indexes.iter().filter(|(_, index)| index.contains(column));
         for name in names.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             change.constraints.indexes.remove(&name);
@@ -262,7 +255,7 @@ impl Plan {
     }
 
     fn drop_not_null(&mut self, session: &SessionState, state: &ClusterState, column: &String) -> Result<()> {
-        let (table, mut change) = (self.table(), unchanged(state, self.table())?);
+        let (table, mut change) = (self.table(), unchanged(self.table())?);
         let field = Field::clone(Shape::of(table).column(column)?);
         let refused = |why: &str| Error::invalid(format!("column {column} of table {} {why}", table.name));
         if table.primary_key.contains(column) {
@@ -290,7 +283,6 @@ impl Plan {
     }
 
     pub(super) fn add_key(&mut self, state: &ClusterState, key: &NewKey) -> Result<()> {
-        state.require(ClusterVersion::V3, "ADD PRIMARY KEY")?;
         let table = self.table();
         if !table.primary_key.is_empty() {
             let text = format!("table {} has a primary key already", table.name);
@@ -312,7 +304,7 @@ impl Plan {
 
     /// Makes a unique index the primary key or a constraint, with the name `name`.
     fn use_index(&mut self, state: &ClusterState, name: &str, index: &str, is_primary: bool) -> Result<()> {
-        let (table, mut change) = (self.table(), unchanged(state, self.table())?);
+        let (table, mut change) = (self.table(), unchanged(self.table())?);
         let Some(form) = change.constraints.index_forms()?.remove(index) else {
             if state.table_of_any_index(&table.name.schema, index).is_none() {
                 return Err(Error::not_found(format!("index {index} does not exist")).with(Condition::UnknownObject));
@@ -356,7 +348,7 @@ impl Plan {
 
     /// The key's columns stay `NOT NULL`.
     fn drop_key(&mut self, state: &ClusterState, cascades: bool) -> Result<()> {
-        self.require_copy(state, "dropping a primary key")?;
+        self.begin_copy(state)?;
         let (id, key) = (self.former.id, self.former.primary_key.clone());
         let is_key = |columns: &[String]| columns.len() == key.len() && columns.iter().all(|name| key.contains(name));
         for other in state.listed() {
@@ -377,7 +369,7 @@ impl Plan {
                 self.dropped_foreign_keys.push(dependent);
             }
         }
-        self.edit_details(state, |details| details.included.retain(|own| !own.is_primary))?;
+        self.edit_details(|details| details.included.retain(|own| !own.is_primary))?;
         self.rewrite.table.params.remove(KEY_NAME);
         for column in std::mem::take(&mut self.rewrite.table.primary_key) {
             let field = Field::clone(Shape::of(self.table()).column(&column)?);
@@ -397,7 +389,7 @@ impl Plan {
             self.dropped_foreign_keys.push(own);
             return Ok(());
         }
-        let mut change = unchanged(state, table)?;
+        let mut change = unchanged(table)?;
         // A unique index with computed keys is stored among the constraints, but is none.
         if let Some(dropped) =
             change.constraints.named.remove(name).filter(|own| !matches!(own.kind(), ConstraintKind::UniqueKeys(_)))

@@ -8,7 +8,6 @@ use ancho_core::{
     convert::type_name,
     dialect::{Declared, SqlDialect, folded},
     error::{Condition, Error, Result},
-    release::ClusterVersion,
     table_options::TableOptions,
     text_types::{MarkedType, TextType},
     walk::walk_expressions,
@@ -67,14 +66,14 @@ impl Plan {
             && matches!(self.rewrite.values[index], Value::Stored(_) | Value::Constant(_))
         {
             let Some(part) = in_place(&from, to.clone()) else { return Ok(()) };
-            if state.cluster_version() < ClusterVersion::V4 || !self.lays_out_by(&name, &from, &part)? {
+            if !self.lays_out_by(&name, &from, &part)? {
                 return self.change(state, part);
             }
         }
         if using.is_none() {
             check_assignable(&from, &to, "write USING with a cast")?;
         }
-        self.require_copy(state, "a type that needs a copy of the table")?;
+        self.begin_copy(state)?;
         // Generated columns and identities have their conditions.
         column_command(state, self.table(), ColumnChange::Widen { column: to.clone() })?;
         let value = match (using, &self.rewrite.values[index]) {

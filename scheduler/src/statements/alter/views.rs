@@ -9,7 +9,6 @@ use ancho_core::{
     alter::ColumnChange,
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Result},
-    release::ClusterVersion,
     spec::query::StoredQuery,
 };
 use ancho_frontend::caller::Caller;
@@ -47,10 +46,6 @@ fn with_unnamed_key<'a>(state: &'a ClusterState, name: &TableName) -> Option<&'a
 }
 
 impl StatementContext {
-    fn views_follow(&self, state: &ClusterState) -> bool {
-        self.dialect().is_postgresql() && state.cluster_version() >= ClusterVersion::V4
-    }
-
     /// Renames a table or a view of any kind. In the dialect `postgresql`, views follow and a primary key keeps its name.
     pub(crate) fn rename_relation<'a>(&'a self, command: Command, caller: &'a Caller) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
@@ -67,7 +62,7 @@ impl StatementContext {
                 let is_read = !state.dependent_views(&BTreeSet::from([name.clone()])).is_empty();
                 state.has_relation(name) && (is_read || with_unnamed_key(&state, name).is_some())
             };
-            let Some((name, to)) = names.filter(|(name, _)| self.views_follow(&state) && has_more(name)) else {
+            let Some((name, to)) = names.filter(|(name, _)| self.dialect().is_postgresql() && has_more(name)) else {
                 return self.define(command, caller).await;
             };
             let command = &command;
@@ -108,8 +103,8 @@ impl StatementContext {
     /// Whether [`Self::update_views`] may have something to do.
     pub(super) fn concerns_views(&self, state: &ClusterState, table: &Table, actions: &[Action], copies: bool) -> bool {
         let concerns = |action: &Action| match action {
-            Action::RenameColumn { .. } => self.views_follow(state),
-            Action::ChangeType { .. } => copies && self.views_follow(state),
+            Action::RenameColumn { .. } => self.dialect().is_postgresql(),
+            Action::ChangeType { .. } => copies && self.dialect().is_postgresql(),
             Action::DropColumn { behavior, .. } => behavior.is_some(),
             _ => false,
         };
@@ -134,7 +129,7 @@ impl StatementContext {
                 match action {
                     Action::RenameColumn { name, to } if table.schema.0.index_of(name).is_ok() => {
                         let state = with_table(&*self.state().await?, table.clone());
-                        for view in readers(&state, &table.name)?.iter().filter(|_| self.views_follow(&state)) {
+                        for view in readers(&state, &table.name)?.iter().filter(|_| self.dialect().is_postgresql()) {
                             // A view that lacks a column may be waiting for this one to take its name.
                             if let Some(edited) = view_text::with_column(&state, view, &table, (name, to))?
                                 && !self.lacks_column(&state, &view.name).boxed().await
@@ -152,7 +147,7 @@ impl StatementContext {
                         self.drop_users(&table, name, *behavior).boxed().await?;
                     }
                     // A view goes on working over a wider type.
-                    Action::ChangeType { column, .. } if copies && self.views_follow(state) => {
+                    Action::ChangeType { column, .. } if copies && self.dialect().is_postgresql() => {
                         let name = folded(&column.name);
                         if let Some(view) = self.users_of(&table, &name).boxed().await?.first() {
                             let text = format!(

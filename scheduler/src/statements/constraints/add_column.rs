@@ -14,7 +14,6 @@ use ancho_core::{
     duty::Wakeups,
     error::{Error, Result},
     ids::TableId,
-    release::ClusterVersion,
 };
 use ancho_frontend::caller::Caller;
 use datafusion::logical_expr::sqlparser::ast::ColumnDef;
@@ -87,10 +86,6 @@ impl StatementContext {
     /// Sets the comments of new columns.
     pub(crate) async fn comment_columns(&self, table: &TableName, columns: &[ColumnDef]) -> Result<()> {
         for (column, text) in options::comments(columns) {
-            if self.node().state().cluster_version() < ClusterVersion::V2 {
-                self.request.notices.add("COMMENT has no effect before cluster version 2");
-                break;
-            }
             let context = format!("column {column} was created, but its comment was not set");
             let target = CommentTarget::Column(table.clone(), column);
             let comment = ObjectChange::Comment { target, text: Some(text), if_exists: true };
@@ -132,10 +127,6 @@ impl StatementContext {
         let (mut wakeups, mut suspects) = (Wakeups::new(self.node().watch(), SWEEP_EVERY), BTreeSet::new());
         loop {
             let (state, earlier) = (wakeups.next().await, std::mem::take(&mut suspects));
-            // Schedulers of older releases do not say what they fill.
-            if state.cluster_version() < ClusterVersion::V3 {
-                continue;
-            }
             for table in state.tables.values() {
                 let Some(name) = working_columns(table).pop() else { continue };
                 wakeups.again_if(true);

@@ -9,7 +9,6 @@ use ancho_core::{
     alter::ColumnChange,
     error::{Condition, Error, Result},
     ids::WriteId,
-    release::ClusterVersion,
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
 };
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::Expr as SqlExpr};
@@ -42,7 +41,7 @@ impl Edit {
         state: &ClusterState,
         table: &Table,
     ) -> Result<Option<Command>> {
-        let mut change = editable(state, table)?;
+        let mut change = editable(table)?;
         match self {
             Self::Generation { column, alteration } => alteration.apply(table, column, &mut change)?,
             Self::Default { column, value } => {
@@ -72,8 +71,7 @@ impl Edit {
 }
 
 /// A change that leaves everything as it is, to be edited.
-pub(crate) fn unchanged(state: &ClusterState, table: &Table) -> Result<ConstraintChange> {
-    state.require(ClusterVersion::V2, "a DEFAULT, a CHECK or UNIQUE constraint or a named index")?;
+pub(crate) fn unchanged(table: &Table) -> Result<ConstraintChange> {
     if table.dataset.is_some() && !table.is_materialized_view() {
         return Err(Error::unsupported(format!(
             "table {} is a dataset, which its spec defines: it has no defaults, constraints or named indexes",
@@ -94,25 +92,24 @@ pub(crate) fn unchanged(state: &ClusterState, table: &Table) -> Result<Constrain
 }
 
 /// As [`unchanged`], with the identity and generated columns.
-pub(crate) fn editable(state: &ClusterState, table: &Table) -> Result<GenerationChange> {
-    let (base, generation) = (unchanged(state, table)?, table.generation()?);
+pub(crate) fn editable(table: &Table) -> Result<GenerationChange> {
+    let (base, generation) = (unchanged(table)?, table.generation()?);
     Ok(GenerationChange { base, generation, restarts: BTreeMap::new(), unverified: Vec::new() })
 }
 
-/// The command of the oldest cluster version that can make the change.
+/// The simplest command that can make the change.
 pub(crate) fn command_of(state: &ClusterState, table: &Table, mut change: GenerationChange) -> Result<Command> {
     serial::complete_change(state, table, &mut change)?;
     let has_value = change.base.column.as_ref().is_some_and(|(column, _)| column.has_initial_value());
     if !has_value && !table.generates() && change.generation.is_empty() {
         return Ok(Command::AlterConstraints(Box::new(change.base)));
     }
-    state.require(ClusterVersion::V3, "an identity or generated column")?;
     Ok(Command::AlterGeneration(Box::new(change)))
 }
 
 /// Restarts the sequences of a table that was emptied. They pass the rows that were added since.
 pub(crate) fn restart_command(state: &ClusterState, table: &Table) -> Result<Command> {
-    let mut change = editable(state, table)?;
+    let mut change = editable(table)?;
     for (column, _) in change.generation.identities.iter().filter(|(_, identity)| identity.serial.is_none()) {
         change.restarts.insert(column.clone(), table.sequence(column)?.start);
     }
@@ -245,7 +242,7 @@ pub(crate) fn column_command(state: &ClusterState, table: &Table, column: Column
             write_id,
         });
     }
-    let mut change = GenerationChange { generation, ..editable(state, table)? };
+    let mut change = GenerationChange { generation, ..editable(table)? };
     (change.base.constraints, change.base.column) = (constraints, Some((column, write_id)));
     command_of(state, table, change)
 }

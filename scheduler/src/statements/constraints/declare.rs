@@ -1,5 +1,5 @@
 //! Takes defaults and constraints out of a statement, and checks them against the table.
-use std::{borrow::Cow, mem, ops::ControlFlow, sync::Arc};
+use std::{borrow::Cow, mem, ops::ControlFlow};
 
 use ancho_control::state::{
     Constraint, ConstraintKind, Constraints, GeneratedColumn, Generation, Identity, MAX_NAME_BYTES, NewTable, Table,
@@ -8,8 +8,6 @@ use ancho_control::state::{
 use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Result},
-    partition::{PartitionSpec, Partitioner},
-    release::ClusterVersion,
     storable::is_key_type,
     text_types::MarkedType,
     tree::Tree,
@@ -43,7 +41,6 @@ use crate::{
         computed_keys::ComputedKeys,
         expressions::{CLOCKS, Evaluator, nullable, of_one_row},
         generated,
-        unique::decide_partition,
     },
 };
 
@@ -55,12 +52,11 @@ const MAX_CONSTRAINTS: usize = 200;
 pub(crate) struct Shape<'a> {
     name: &'a TableName,
     schema: &'a SchemaRef,
-    partition_spec: &'a PartitionSpec,
 }
 
 impl<'a> Shape<'a> {
     pub(crate) fn of(table: &'a Table) -> Self {
-        Self { name: &table.name, schema: &table.schema.0, partition_spec: &table.partition_spec }
+        Self { name: &table.name, schema: &table.schema.0 }
     }
 
     pub(crate) fn with_columns(self, schema: &'a SchemaRef) -> Self {
@@ -75,7 +71,7 @@ impl<'a> Shape<'a> {
 
     /// The error of an expression over a row, after `context` and with its position.
     fn locate(self, session: &SessionState, error: Error, context: &str, written: &SqlExpr) -> Error {
-        locate_in_row(&storing(session), error.context(context), written, &self.name.table, self.schema)
+        locate_in_row(session, error.context(context), written, &self.name.table, self.schema)
     }
 }
 
@@ -130,7 +126,7 @@ impl Declarations {
 
     /// Stores them in a new table.
     pub(crate) async fn add_to(mut self, session: &SessionState, table: &mut NewTable) -> Result<()> {
-        let shape = Shape { name: &table.name, schema: &table.schema.0, partition_spec: &table.partition_spec };
+        let shape = Shape { name: &table.name, schema: &table.schema.0 };
         let mut all = Constraints::default();
         for (column, value) in &self.defaults {
             all.defaults.insert(column.clone(), default_sql(session, shape.column(column)?, value).await?);
@@ -210,7 +206,7 @@ impl Declared {
                     "check",
                 )
             }
-            Rule::Unique(columns) => (unique(session, table, columns)?, "key"),
+            Rule::Unique(columns) => (unique(table, columns)?, "key"),
             Rule::Computed(keys) => (Box::pin(computed(session, table, keys)).await?, "idx"),
         };
         if let Some(name) = &self.name {
@@ -288,7 +284,7 @@ pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
 pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value: &SqlExpr) -> Result<String> {
     let sql = stored(session, &*of_column_type(column, value)?)?;
     let verified = match check_closed(value) {
-        Ok(()) => Box::pin(defaults::constant(&storing(session), column, &sql)).await,
+        Ok(()) => Box::pin(defaults::constant(session, column, &sql)).await,
         Err(refused) => Err(refused),
     };
     let fixed = |constant: Option<ArrayRef>| match constant.and_then(|own| as_instant(session, value, &own)) {
@@ -300,7 +296,7 @@ pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value
             "it cannot refer to a column; write a string in single quotes".clone_into(&mut error.message);
         }
         let error = error.context(&format!("DEFAULT of column {}", column.name()));
-        locate_in_row(&storing(session), error, value, "", &Schema::empty())
+        locate_in_row(session, error, value, "", &Schema::empty())
     })
 }
 
@@ -338,34 +334,11 @@ fn of_column_type<'a>(column: &Field, value: &'a SqlExpr) -> Result<Cow<'a, SqlE
     }
 }
 
-/// The session in which a new expression is checked.
-fn storing(session: &SessionState) -> Box<SessionState> {
-    let mut storing = Box::new(session.clone());
-    if let Some(topology) = session.config().get_extension::<Topology>() {
-        let version = ancho_sql::ast::versions::Storing(topology.state.cluster_version());
-        storing.config_mut().set_extension(Arc::new(version));
-    }
-    storing
-}
-
 /// The text that keeps the meaning which an expression has in the session's dialect.
 fn stored(session: &SessionState, expr: &SqlExpr) -> Result<String> {
     let expr = &ancho_planner::catalog::object_ids::with_ids(session, expr)?;
     let (sql, dialect) = (to_sql(expr), SqlDialect::of(session.config()));
     let names_dialect = |part: &SqlExpr| matches!(part, SqlExpr::Function(call) if call.name.to_string().eq_ignore_ascii_case(SqlDialect::FUNCTION));
-    let found =
-        walk_expressions(
-            expr,
-            |part| if names_dialect(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) },
-        );
-    if let Some(topology) = session.config().get_extension::<Topology>() {
-        if dialect.is_postgresql() || found.is_break() {
-            topology.state.require(ClusterVersion::V3, "a stored expression in the dialect postgresql")?;
-        }
-        if let Some((version, form)) = ancho_sql::ast::versions::required(expr) {
-            topology.state.require(version, &format!("a stored expression with {form}"))?;
-        }
-    }
     Ok(if dialect.is_postgresql() && !names_dialect(expr) { dialect.expression(&sql) } else { sql })
 }
 
@@ -409,7 +382,7 @@ async fn over_row(
         }
     });
     let sql = stored(session, &expr)?;
-    let planned = of_one_row(&storing(session), table.schema, &[sql.as_str()]).await?;
+    let planned = of_one_row(session, table.schema, &[sql.as_str()]).await?;
     if planned.expr.iter().any(Expr::is_volatile) {
         return Err(Error::invalid("a volatile function such as random() is not allowed here"));
     }
@@ -480,7 +453,7 @@ async fn check(session: &SessionState, table: Shape<'_>, condition: &SqlExpr) ->
     Ok(Constraint { columns, check: Some(sql), validated: false })
 }
 
-fn unique(session: &SessionState, table: Shape<'_>, columns: &[String]) -> Result<Constraint> {
+fn unique(table: Shape<'_>, columns: &[String]) -> Result<Constraint> {
     let what = format!("UNIQUE ({}) of table {}", columns.join(", "), table.name);
     for (position, name) in columns.iter().enumerate() {
         let data_type = table.column(name)?.data_type();
@@ -493,13 +466,6 @@ fn unique(session: &SessionState, table: Shape<'_>, columns: &[String]) -> Resul
                  binaries, dates, times and timestamps"
             )));
         }
-    }
-    let partitioner = Partitioner::try_new(Arc::clone(table.schema), table.partition_spec)?;
-    // Older schedulers search only the partitions that they write.
-    if !table.partition_spec.expressions.is_empty() && !decide_partition(columns, &partitioner) {
-        let topology = session.config().get_extension::<Topology>();
-        let topology = topology.ok_or_else(|| Error::internal("a constraint is declared outside a statement"))?;
-        topology.state.require(ClusterVersion::V3, &format!("enforcing {what} across partitions"))?;
     }
     Ok(Constraint { columns: columns.to_vec(), check: None, validated: false })
 }

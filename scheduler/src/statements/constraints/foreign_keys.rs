@@ -6,7 +6,6 @@ use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     ids::TableId,
-    release::ClusterVersion,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_name;
@@ -86,7 +85,6 @@ impl StatementContext {
         not_valid: bool,
     ) -> Result<()> {
         let (state, target) = (self.state().await?, object_name(&declared.foreign_table)?);
-        state.require(ClusterVersion::V3, "a foreign key")?;
         Need::Definition(target.clone()).check(&self.access(&state)?, &state, self.dialect())?;
         let (table, target) = (existing(&state, table)?, existing(&state, &target)?);
         let of_target = declared.foreign_table.span();
@@ -112,7 +110,7 @@ impl StatementContext {
         }
         let name = declared.name.as_ref().map_or_else(|| default_name(&state, &table, &columns), folded);
         check_name(&name)?;
-        let validity = if not_valid && state.cluster_version() >= ClusterVersion::V4 { NOT_VALID } else { "" };
+        let validity = if not_valid { NOT_VALID } else { "" };
         let key = Some(ForeignKey { columns, table: target.id, referenced, options: options(declared) + validity });
         self.defer(Step::ForeignKey { table: table.id, name: name.clone(), key }).await.map_err(|error| {
             let own = wrong_column(&declared.columns, &table.schema.0);

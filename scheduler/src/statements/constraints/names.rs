@@ -3,7 +3,6 @@ use ancho_control::state::{ClusterState, Command, ForeignKey, KEY_NAME, Table, T
 use ancho_core::{
     error::{Condition, Error, Result},
     ids::TableId,
-    release::ClusterVersion,
 };
 use ancho_frontend::caller::Caller;
 use futures::FutureExt;
@@ -69,7 +68,7 @@ pub(crate) fn stored_key_name(state: &ClusterState, table: &TableName, given: Op
     let neighbors = || state.listed().filter(|other| other.name.schema == table.schema && other.name != *table);
     let is_taken = |name: &str| neighbors().any(|other| other.params.get(KEY_NAME).is_some_and(|own| own == name));
     let name = free_name(given.as_ref().unwrap_or(&default), is_taken);
-    (name != default && state.cluster_version() >= ClusterVersion::V4).then_some(name)
+    (name != default).then_some(name)
 }
 
 /// The command that gives the primary key of a table a name.
@@ -83,7 +82,6 @@ impl StatementContext {
     /// Renames a constraint as a step of the transaction.
     pub(crate) async fn rename_constraint(&self, id: TableId, name: &str, to: &str) -> Result<()> {
         let state = self.state().await?;
-        state.require(ClusterVersion::V4, "RENAME CONSTRAINT")?;
         let table = table_of(&state, id)?;
         let found = find(&state, table, name)?.ok_or_else(|| no_constraint(table, name))?;
         check_name(to)?;
@@ -95,7 +93,7 @@ impl StatementContext {
             }
             return Err(name_taken(&table.name, to));
         }
-        let (mut change, unnamed) = (unchanged(&state, table)?, &Caller::default());
+        let (mut change, unnamed) = (unchanged(table)?, &Caller::default());
         let before = change.constraints.clone();
         if let Some(constraint) = change.constraints.named.remove(name) {
             // A unique index has the name of its constraint.

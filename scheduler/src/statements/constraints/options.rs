@@ -26,13 +26,6 @@ pub(crate) fn check(columns: &[ColumnDef]) -> Result<()> {
     columns.iter().try_for_each(|column| Declarations::default().take_from(&mut column.clone()))
 }
 
-/// Whether it is a `SERIAL` or has a generation expression.
-pub(crate) fn is_computed(column: &ColumnDef) -> bool {
-    let is_expression =
-        |given: &ColumnOptionDef| matches!(given.option, ColumnOption::Generated { generation_expr: Some(_), .. });
-    serial(&column.data_type).is_some() || column.options.iter().any(is_expression)
-}
-
 /// The columns that have a `COMMENT`, with its text.
 pub(crate) fn comments(columns: &[ColumnDef]) -> Vec<(String, String)> {
     let text = |option: &ColumnOptionDef| match &option.option {

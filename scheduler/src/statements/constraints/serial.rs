@@ -8,7 +8,6 @@ use ancho_control::state::{
 use ancho_core::{
     dialect::SqlDialect,
     error::{Condition, Error, Result},
-    release::ClusterVersion,
 };
 use arrow::datatypes::{DataType, Field, Schema};
 use uuid::Uuid;
@@ -187,7 +186,7 @@ impl Definition<'_> {
         Ok(())
     }
 
-    /// Before cluster version 4, a `SERIAL` is an identity, and its sequence has no name.
+    /// Without a cluster state, a `SERIAL` is an identity, and its sequence has no name.
     fn leave_unnamed(&mut self) {
         self.generation.sequences.clear();
         for identity in self.generation.identities.values_mut().filter(|own| own.kind == IdentityKind::Serial) {
@@ -204,7 +203,7 @@ pub(crate) fn complete_new(
 ) -> Result<()> {
     let (name, columns, primary_key) = (&table.name, &*table.schema.0, table.primary_key.as_slice());
     let mut new = Definition { name, columns, primary_key, constraints: &mut constraints, generation: &mut generation };
-    match state.filter(|state| state.cluster_version() >= ClusterVersion::V4) {
+    match state {
         Some(state) => {
             new.choose_serials(None);
             new.name_sequences(state, &mut BTreeMap::new(), &|_| false)?;
@@ -237,10 +236,6 @@ pub(super) fn complete_change(state: &ClusterState, table: &Table, change: &mut 
         base.column.as_ref().map_or_else(|| Ok(Arc::clone(&table.schema.0)), |(own, _)| own.apply(&table.schema.0))?;
     let (name, primary_key, before) = (&table.name, table.primary_key.as_slice(), table.generation()?);
     let mut new = Definition { name, columns: &columns, primary_key, constraints: &mut base.constraints, generation };
-    if state.cluster_version() < ClusterVersion::V4 {
-        new.leave_unnamed();
-        return Ok(());
-    }
     new.choose_serials(Some(&table.schema.0));
     new.widen_serials(&table.schema.0);
     // An older identity keeps its counter in the table's position until it restarts.

@@ -90,7 +90,7 @@ impl StatementContext {
     pub(crate) async fn add_constraint(&self, id: TableId, declared: &Declared, indexed: bool) -> Result<()> {
         let state = self.state().await?;
         let table = table_of(&state, id)?;
-        let mut trial = unchanged(&state, table)?;
+        let mut trial = unchanged(table)?;
         let attempt = self.attempt(&state, PlanOptions::default())?;
         let resolved = Box::pin(declared.resolve(attempt.session(), Shape::of(table), &trial.constraints)).await?;
         let (name, constraint) = (&resolved.0, &resolved.1);
@@ -169,7 +169,7 @@ impl StatementContext {
     async fn edit_constraints(&self, id: TableId, edit: Editor<'_>) -> Result<()> {
         Box::pin(self.write_attempts(|state, _| async move {
             let table = table_of(&state, id)?;
-            let mut change = unchanged(&state, table)?;
+            let mut change = unchanged(table)?;
             edit(&state, table, &mut change)?;
             self.define(Command::AlterConstraints(Box::new(change)), &Caller::default()).await?;
             Ok(())

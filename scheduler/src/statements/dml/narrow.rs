@@ -2,7 +2,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_control::state::{ClusterState, Table};
-use ancho_core::{error::Result, release::ClusterVersion};
+use ancho_core::error::Result;
 use ancho_exec::plan::changes::{UpdateForm, WriteForm};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
@@ -26,8 +26,8 @@ pub(crate) struct Narrow {
 
 impl Change {
     /// `None` if the statement needs whole rows, may move a row to another partition, or changes its key.
-    pub(crate) fn narrow(&self, attempt: &Attempt, state: &ClusterState, table: &Table) -> Result<Option<Narrow>> {
-        if state.cluster_version() < ClusterVersion::V4 || table.writes().reach_source() {
+    pub(crate) fn narrow(&self, attempt: &Attempt, table: &Table) -> Result<Option<Narrow>> {
+        if table.writes().reach_source() {
             return Ok(None);
         }
         if WriteRules::of(attempt.session(), &table.name)?.is_some_and(|rules| rules.checks_rows()) {

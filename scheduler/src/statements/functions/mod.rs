@@ -16,7 +16,6 @@ use ancho_core::{
     dialect::SqlDialect,
     error::{Condition, Error, Result},
     postgres::PgType,
-    release::ClusterVersion,
     sql_text::quoted_identifier,
     text_types::ENUM_SCHEMA,
 };
@@ -82,7 +81,6 @@ impl FunctionStatement {
     pub(super) fn run<'a>(&'a self, engine: &'a StatementContext, caller: &'a Caller) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
             let state = engine.state().await?;
-            state.require(ClusterVersion::V4, self.name())?;
             // Its names may mean other functions than when it was admitted.
             engine.authorize(&Statement::Function(Box::new(self.clone())), &state)?;
             let change = match self {

@@ -11,7 +11,6 @@ use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     ignored::note,
-    release::ClusterVersion,
     sql_text::quoted_identifier,
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
     walk::walk_expressions_mut,
@@ -125,9 +124,6 @@ impl CreateIndex {
             let error = Error::invalid(format!("column {} of table {} does not exist", folded(column), table.name));
             return Err(error.with(Condition::UnknownColumn).at(column.span));
         }
-        if !self.form.is_plain() {
-            state.require(ClusterVersion::V4, "this form of CREATE INDEX")?;
-        }
         let is_postgresql = engine.dialect().is_postgresql();
         let is_taken = |name: &str| self.is_taken(&state, &table, name, is_postgresql);
         let name = match &self.name {
@@ -154,7 +150,7 @@ impl CreateIndex {
         // Only an index with a name is in the catalog, can be deferred to a commit, and is kept by refreshes.
         let needs_name = engine.transaction().is_some()
             || table.is_materialized_view()
-            || (is_postgresql && table.dataset.is_none() && state.cluster_version() >= ClusterVersion::V4);
+            || (is_postgresql && table.dataset.is_none());
         if self.name.is_some() || needs_name || !self.form.is_plain() {
             return self.store(engine, caller, name).await;
         }
@@ -238,7 +234,7 @@ impl CreateIndex {
             let why = match columns.as_ref().map(|columns| add_index(state, table, change, name, columns)) {
                 Some(Ok(())) if self.form.is_plain() => return Ok(()),
                 Some(Ok(())) => return self.describe(change, name),
-                Some(Err(error)) if must_be_used || state.cluster_version() < ClusterVersion::V4 => return Err(error),
+                Some(Err(error)) if must_be_used => return Err(error),
                 Some(Err(error)) => error.message,
                 None => "only a btree or hash index over columns, without WHERE, is".to_owned(),
             };

@@ -335,7 +335,7 @@ async fn edit(engine: &StatementContext, table: &TableName, caller: &Caller, edi
     let edited = engine.write_attempts(|state, _| async move {
         let table = existing(&state, table)?;
         check_stores_rows(&table)?;
-        let mut change = unchanged(&state, &table)?;
+        let mut change = unchanged(&table)?;
         let before = change.constraints.clone();
         editor(&state, &table, &mut change)?;
         if change.constraints == before {

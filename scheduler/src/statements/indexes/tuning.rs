@@ -7,13 +7,10 @@ use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Result},
     ignored::note,
-    release::ClusterVersion,
     sql_text::significant,
 };
-use ancho_planner::distribute::topology::Topology;
 use ancho_sql::parse::statement::takes;
 use arrow::datatypes::Schema;
-use datafusion::execution::SessionState;
 use datafusion::logical_expr::sqlparser::{
     ast::{CreateTable, CreateTableOptions, Expr, Ident, SqlOption, Value},
     parser::Parser,
@@ -333,11 +330,10 @@ pub(crate) fn take(create: &mut CreateTable, dialect: SqlDialect) -> Details {
     details
 }
 
-/// Keeps what [`take`] found with a new table, from the cluster version on that can store it.
-pub(crate) fn store(session: &SessionState, details: Details, table: &mut NewTable) -> Result<()> {
+/// Keeps what [`take`] found with a new table.
+pub(crate) fn store(details: Details, table: &mut NewTable) -> Result<()> {
     details.included.iter().try_for_each(|own| check_columns(&table.name, &table.schema.0, &own.columns))?;
-    let topology = session.config().get_extension::<Topology>();
-    if details == Details::default() || topology.is_none_or(|own| own.state.cluster_version() < ClusterVersion::V4) {
+    if details == Details::default() {
         return Ok(());
     }
     let declared = table.params.get(CONSTRAINTS).map(|json| serde_json::from_str::<Constraints>(json)).transpose();

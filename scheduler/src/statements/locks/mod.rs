@@ -7,10 +7,7 @@ pub(super) mod advisory;
 mod implied;
 pub(crate) mod tables;
 
-use ancho_core::{
-    error::{Error, Result},
-    release::ClusterVersion,
-};
+use ancho_core::error::{Error, Result};
 use ancho_frontend::session::Session;
 use futures::FutureExt;
 
@@ -50,9 +47,6 @@ impl StatementContext {
         let (grant, taken) = if let Some(grant) = self.locks.held(&session, wanted) {
             (grant, Taken::Before)
         } else {
-            if self.node().state().cluster_version() < ClusterVersion::V4 {
-                self.node().linearizable().await?.require(ClusterVersion::V4, "a lock")?;
-            }
             let _requesting = entry.as_ref().and_then(|entry| entry.requesting.try_read().ok());
             // The holder may need the slot to release the lock.
             let _aside = entry.as_ref().filter(|_| waits).and_then(|entry| entry.step_aside());

@@ -12,7 +12,6 @@ use ancho_core::{
     error::{Condition, Error, Result},
     ids::TableId,
     node_calls::{NodeCalls, decode, encode},
-    release::ClusterVersion,
     sql_text::Text,
 };
 use ancho_planner::catalog::{names::Names, object_name};
@@ -104,7 +103,7 @@ impl StatementContext {
                 };
                 // A dump takes weak locks one by one, and must keep its snapshot.
                 let renews = mode.conflicts_with(LockMode::RowExclusive) || self.is_locked(&state, id, *mode);
-                if mode.conflicts_with(LockMode::RowExclusive) && state.cluster_version() >= ClusterVersion::V4 {
+                if mode.conflicts_with(LockMode::RowExclusive) {
                     self.list_writes(id).boxed().await?;
                 }
                 let taken = self.take_lock((LockTarget::Table(id), *mode), Scope::Transaction, *waits).await?;

@@ -5,10 +5,7 @@ use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, CounterAction, CounterChange, FoundSequence, Privilege, Sequence},
 };
-use ancho_core::{
-    error::{Condition, Error, ErrorKind, Result},
-    release::ClusterVersion,
-};
+use ancho_core::error::{Condition, Error, ErrorKind, Result};
 use ancho_frontend::request::Principal;
 use ancho_planner::catalog::{effects::Declaration, object_ids::find_sequence};
 use arrow::{
@@ -53,7 +50,6 @@ const TO_READ: &[Privilege] = &[Privilege::Usage, Privilege::Select];
 /// Sequences are outside of snapshots, unless the transaction has DDL of its own.
 fn view(call: &Call) -> Result<Arc<ClusterState>> {
     let newest = call.statement.node().state();
-    newest.require(ClusterVersion::V4, call.name)?;
     // It would run with every privilege.
     if call.statement.request.principal == Principal::Local {
         return Err(Error::unsupported(format!("{} is not supported in a materialized view or dataset", call.name)));

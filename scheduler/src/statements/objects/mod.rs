@@ -12,7 +12,6 @@ use ancho_control::state::{
 use ancho_core::{
     error::{Error, Result},
     limits::too_large,
-    release::ClusterVersion,
 };
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, future::BoxFuture};
@@ -77,7 +76,6 @@ impl ObjectStatement {
 
     pub(super) fn run<'a>(&'a self, engine: &'a StatementContext, caller: &'a Caller) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
-            engine.node().linearizable().await?.require(ClusterVersion::V4, self.name())?;
             match (&self.action, self.names.first()) {
                 (Action::Comment(Some(text)), _) if text.len() > MAX_COMMENT_BYTES => {
                     return Err(too_large(format!("a comment exceeds the limit of {MAX_COMMENT_BYTES} bytes")));

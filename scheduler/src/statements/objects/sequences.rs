@@ -306,7 +306,7 @@ impl StatementContext {
     pub(super) async fn edit_definition(&self, name: &TableName, edit: Edit<'_>, caller: &Caller) -> Result<()> {
         let state = self.state().await?;
         let table = existing(&state, name)?;
-        let mut change = editable(&state, &table)?;
+        let mut change = editable(&table)?;
         edit(&table, &mut change)?;
         self.define(command_of(&state, &table, change)?, caller).boxed().await.map(drop)
     }

@@ -12,10 +12,7 @@ use ancho_control::{
         policies::{Policy, PolicyAction, PolicyChange, PolicyCommand, RowCondition},
     },
 };
-use ancho_core::{
-    error::{Condition, Error, Result},
-    release::ClusterVersion,
-};
+use ancho_core::error::{Condition, Error, Result};
 use ancho_frontend::caller::Caller;
 use futures::{FutureExt, future::BoxFuture};
 
@@ -81,7 +78,6 @@ impl PolicyStatement {
     pub(super) fn run<'a>(&'a self, engine: &'a StatementContext, caller: &'a Caller) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
             let state = engine.state().await?;
-            state.require(ClusterVersion::V4, self.name())?;
             if self.is_skipped(&state) {
                 engine.request.notices.add(format!("{} was skipped, since what it names does not exist", self.name()));
                 return Ok(0);

@@ -15,7 +15,6 @@ use ancho_control::{
 use ancho_core::{
     error::{Condition, Error, Result},
     identity::{Role, Secret},
-    release::ClusterVersion,
 };
 use ancho_frontend::{caller::Caller, request::RequestContext};
 use arrow::{
@@ -117,7 +116,6 @@ impl RoleStatement {
     ) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
             let (state, request) = (engine.state().await?, &engine.request);
-            state.require(ClusterVersion::V4, self.name())?;
             let changes = match self {
                 Self::Create { name, if_not_exists: true, .. } if state.has_role(name) => Vec::new(),
                 Self::Create { name, options, .. } => {

@@ -68,7 +68,6 @@ impl From<&'static str> for Wrong {
 /// `CREATE`, `ALTER` or `DROP` of a user, role or group.
 pub(in crate::statements) fn statement(text: &Text) -> Result<Statement> {
     let verb = text.verb();
-    // These forms need no cluster version 4.
     let plain = match verb {
         Verb::CreateUser => Some(users::whole(text, users::create)),
         Verb::AlterUser => Some(users::whole(text, users::alter)),

@@ -1,8 +1,5 @@
 //! `SET ROLE` and `SET SESSION AUTHORIZATION`. Both are settings, which each statement checks again.
-use ancho_core::{
-    error::{Condition, ErrorKind, Result},
-    release::ClusterVersion,
-};
+use ancho_core::error::{Condition, ErrorKind, Result};
 
 use crate::{context::StatementContext, permit::access_of};
 
@@ -20,9 +17,6 @@ impl StatementContext {
         }
         let is_defining = self.transaction().is_some_and(|transaction| transaction.is_defining());
         let state = if is_defining { self.state().await? } else { self.node().linearizable().await? };
-        if wanted.current_user() != wanted.principal.name() {
-            state.require(ClusterVersion::V4, "taking another role")?;
-        }
         let checked = access_of(&wanted, &state).map(drop).map_err(|error| match error.kind {
             ErrorKind::NotFound => error.with(Condition::BadArgument),
             _ => error,

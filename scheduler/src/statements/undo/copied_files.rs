@@ -6,7 +6,6 @@ use ancho_core::{
     error::{ErrorKind, Result},
     ids::TableId,
     partition::Partitioner,
-    release::ClusterVersion,
     snapshot::SnapshotSet,
     table_options::{TableOptions, cold::is_of_cold_tier},
 };
@@ -41,7 +40,7 @@ impl CopiedFiles {
         past: &Past,
         new: &NewTable,
     ) -> Result<Option<Self>> {
-        if state.cluster_version() < ClusterVersion::V4 || !takes_files(past, new) {
+        if !takes_files(past, new) {
             return Ok(None);
         }
         let files = match (&past.snapshot, &past.table) {

@@ -14,7 +14,6 @@ use ancho_core::{
     error::{Error, Result},
     identity::Role,
     ids::TableId,
-    release::ClusterVersion,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{names::Names, object_name};
@@ -107,9 +106,6 @@ impl UndoStatement {
 
     pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
         let state = engine.node().linearizable().await?;
-        if !matches!(self, Self::Restore { .. } | Self::DropAndPurge(_)) {
-            state.require(ClusterVersion::V3, self.name())?;
-        }
         match self {
             Self::Restore { table, source, to } => {
                 let to = to.as_ref().map(object_name).transpose()?;
@@ -225,9 +221,7 @@ async fn drop_and_purge(
 ) -> Result<()> {
     let tables: Vec<Arc<Table>> = state.listed().filter(|table| drops(drop, &table.name)).cloned().collect();
     drop.run(engine, caller).await?;
-    if state.cluster_version() >= ClusterVersion::V3
-        && let Err(error) = purge_dropped(engine, state, &tables, caller).boxed().await
-    {
+    if let Err(error) = purge_dropped(engine, state, &tables, caller).boxed().await {
         engine.request.notices.warn(format!("dropped, but not purged: {}", error.message));
     }
     Ok(())
