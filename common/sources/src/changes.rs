@@ -3,7 +3,7 @@ pub mod shared_log;
 
 use std::fmt::Debug;
 
-use ancho_core::{error::Result, release::ClusterVersion, source::remote::Remote};
+use ancho_core::{error::Result, source::remote::Remote};
 use ancho_macros::async_trait;
 use arrow::{
     array::{ArrayRef, RecordBatch},
@@ -59,7 +59,7 @@ pub struct Changes {
 /// A row of [`Changes`] that stands for all rows with its value in one column, as a foreign key changes them. Its
 /// [`Operation::Delete`] deletes them, and its [`Operation::Upsert`] sets the column to NULL.
 ///
-/// Only a subscription that was made after [`ChangeSource::limit_positions`] has any. Its table has a key, its updates
+/// The table of a subscription that has any has a key, its updates
 /// have all values, and the cascades of a column all do the same. So their order among themselves does not matter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cascade {
@@ -197,9 +197,6 @@ pub trait ChangeSource: Debug + Send + Sync {
     async fn guard(&self, _subscriber: &str) -> Result<()> {
         Ok(())
     }
-
-    /// Gives the positions of later subscriptions and streams the format of this version.
-    fn limit_positions(&self, _version: ClusterVersion) {}
 
     /// Why a stream that is opened now might miss changes, and the remedy.
     async fn missed_changes(&self) -> Result<Option<String>> {

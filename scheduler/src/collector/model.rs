@@ -13,7 +13,6 @@ use ancho_core::{
     cold_tier::ColdUsage,
     error::{Error, Result},
     ids::{PartitionId, TableId},
-    release::ClusterVersion,
     snapshot::{SnapshotStore, names, store::Listed},
 };
 use ancho_macros::async_trait;
@@ -92,7 +91,7 @@ fn keys(folder: &str, files: &Files) -> BTreeSet<String> {
 
 impl World {
     fn new(seed: u64, hidden: Option<Hold>, store: SnapshotStore) -> Self {
-        let mut cluster = cluster_of(&NAMES, ClusterVersion::V4);
+        let mut cluster = cluster_of(&NAMES);
         let table = cluster.create(new_table("t", 1, &["a"]));
         Self {
             random: seed,

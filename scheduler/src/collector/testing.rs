@@ -18,11 +18,11 @@ use parking_lot::Mutex;
 
 use super::ClusterView;
 
-/// Cluster `c`, at a version.
-pub(crate) fn cluster_of(executors: &[&str], version: ClusterVersion) -> Cluster {
+/// Cluster `c`.
+pub(crate) fn cluster_of(executors: &[&str]) -> Cluster {
     let mut cluster = Cluster::with_executors(executors);
     cluster.ok(Command::InitCluster { cluster_id: "c".into() });
-    cluster.ok(Command::RaiseClusterVersion { to: version });
+    cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V4 });
     cluster
 }
 

@@ -125,7 +125,6 @@ mod tests {
     use ancho_core::{
         ids::PartitionId,
         partition::{PartitionKey, PartitionSpec},
-        release::ClusterVersion,
         snapshot::{
             ENGINE, FORMAT, HeadEntry, SetPartition, SnapshotLocation, SnapshotSet, StoredObject,
             policy::SnapshotPolicy,
@@ -285,7 +284,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_purge_of_a_dropped_table_may_fail_at_each_request_and_waits_for_a_held_file() {
-        let state = cluster_of(&["a"], ClusterVersion::V4).0;
+        let state = cluster_of(&["a"]).0;
         let location = SnapshotLocation::parse("s3://b/below", &Default::default()).unwrap();
         let dropped = Dropped { location, folder: FOLDER.into(), retention: GRACE };
         let (held, mark) = (names::file(FOLDER, Uuid::from_u128(11)), format!("{FOLDER}/dropped-1"));
@@ -316,7 +315,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_clean_up_may_fail_at_each_request() {
-        let cluster = Scripted::holding(&cluster_of(&["a"], ClusterVersion::V4).0, &[]);
+        let cluster = Scripted::holding(&cluster_of(&["a"]).0, &[]);
         for failing in 0.. {
             let ((faulty, store), mut head) = (Faulty::open(), Head::new("t", "c"));
             publish(&store, &mut head, 1, &[11]).await;

@@ -19,7 +19,7 @@ pub const NEW_COLUMN: &str = "__ancho_new";
 /// deletes of these.
 const CARRY_COLUMN: &str = "__ancho_carry";
 
-/// The form of [changes](WriteForm::Changes) that update some columns, which needs cluster version 4: the assigned columns, a
+/// The form of [changes](WriteForm::Changes) that update some columns: the assigned columns, a
 /// marker, and then those that only a `CHECK` reads and that are not sent.
 ///
 /// Owners tell it by its marker, in the batches that a scheduler of any plan version stages.

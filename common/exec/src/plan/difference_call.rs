@@ -1,4 +1,4 @@
-//! The named call that has primaries stage what their partitions lack of a snapshot or a former version. From cluster version 4 on.
+//! The named call that has primaries stage what their partitions lack of a snapshot or a former version.
 use ancho_core::{
     ids::{PartitionId, WriteId},
     snapshot::{SetPartition, StoredObject},

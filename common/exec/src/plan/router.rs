@@ -384,7 +384,7 @@ impl RowRouter {
     }
 
     /// Deletes the stored rows that have the `key` columns of these rows. The target must have all routes of the table,
-    /// and the write must add none of these keys. It needs cluster version 3.
+    /// and the write must add none of these keys.
     pub async fn delete_keys(&mut self, rows: &RecordBatch, key: &[usize]) -> Result<()> {
         for (partition, rows) in self.partitioner.split(rows)? {
             let Some(route) = self.routes.get(&partition).cloned() else { continue };

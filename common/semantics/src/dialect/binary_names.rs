@@ -7,7 +7,7 @@ use datafusion::{
     common::Result,
     logical_expr::{
         planner::TypePlanner,
-        sqlparser::ast::{ArrayElemTypeDef, BinaryLength, DataType as SqlType},
+        sqlparser::ast::{BinaryLength, DataType as SqlType},
     },
 };
 
@@ -26,20 +26,5 @@ impl<T: TypePlanner> TypePlanner for BinaryNames<T> {
             }
             _ => self.0.plan_type_field(sql_type),
         }
-    }
-}
-
-/// Whether a type has one of these names at any depth. Stored SQL may have them from cluster version 4 on.
-#[must_use]
-pub fn occur_in(sql_type: &SqlType) -> bool {
-    match sql_type {
-        SqlType::Blob(_) | SqlType::Binary(_) | SqlType::Varbinary(_) => true,
-        SqlType::Array(
-            ArrayElemTypeDef::AngleBracket(element)
-            | ArrayElemTypeDef::SquareBracket(element, _)
-            | ArrayElemTypeDef::Parenthesis(element),
-        ) => occur_in(element),
-        SqlType::Struct(fields, _) => fields.iter().any(|field| occur_in(&field.field_type)),
-        _ => false,
     }
 }

@@ -32,7 +32,7 @@ pub(super) struct Offsets {
     /// Retention had removed messages before the initial copy.
     #[serde(rename = "partial", default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_partial: bool,
-    /// See [`Defaults`](super::defaults::Defaults). Empty before cluster version 4.
+    /// See [`Defaults`](super::defaults::Defaults).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) defaults: BTreeMap<String, bool>,
 }

@@ -42,12 +42,7 @@ const COMMIT_INTERVAL: Duration = Duration::from_millis(50);
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Starts to read after `offsets`.
-pub(super) async fn follow(
-    remote: &Remote,
-    offsets: Offsets,
-    followed: &Followed,
-    stores_defaults: bool,
-) -> Result<Box<dyn ChangeStream>> {
+pub(super) async fn follow(remote: &Remote, offsets: Offsets, followed: &Followed) -> Result<Box<dyn ChangeStream>> {
     let (sender, events) = mpsc::channel(2);
     let (topic, kafka) = (remote.target(), Kafka::connect(remote).await?);
     let (now, transaction_topic) = (Instant::now(), kafka.options.transaction_topic.clone());
@@ -61,7 +56,7 @@ pub(super) async fn follow(
         rows: Rows::new(followed, offsets.is_new)?,
         transactions: Transactions::new(topic, transaction_topic.is_some()),
         transaction_topic,
-        defaults: stores_defaults.then(|| offsets.defaults.clone()),
+        defaults: offsets.defaults.clone(),
         committed: offsets,
         committed_at: now,
         changed_at: now,
@@ -127,8 +122,7 @@ struct Reader {
     columns: Columns,
     rows: Rows,
     transactions: Transactions,
-    /// `None` if the position may not have them.
-    defaults: Option<Defaults>,
+    defaults: Defaults,
     committed: Offsets,
     committed_at: Instant,
     changed_at: Instant,
@@ -263,8 +257,8 @@ impl Reader {
                 return Box::pin(self.start_over()).await.map_err(Stop::Failed);
             }
             self.rows.change(change, &self.columns)?;
-            if let (Some(known), Some(row)) = (&mut self.defaults, &change.after) {
-                defaults::observe(known, row, &self.columns, &self.followed.schema);
+            if let Some(row) = &change.after {
+                defaults::observe(&mut self.defaults, row, &self.columns, &self.followed.schema);
             }
         }
         self.transactions.change(change, time_ms);
@@ -338,7 +332,7 @@ impl Reader {
     async fn commit(&mut self) -> Result<()> {
         let offsets = |content: Content| -> Vec<Offset> { self.of(content).map(|cursor| cursor.offset).collect() };
         let (changes, transactions) = (offsets(Content::Changes), offsets(Content::Transactions));
-        let (is_partial, defaults) = (self.committed.is_partial, self.defaults.clone().unwrap_or_default());
+        let (is_partial, defaults) = (self.committed.is_partial, self.defaults.clone());
         let reached = Offsets { is_new: false, changes, transactions, is_partial, defaults };
         if reached == self.committed || !self.rows.poisoned.is_empty() {
             return Ok(());

@@ -1,11 +1,8 @@
 //! A Kafka topic as a change source. The initial copy replays it from its first message. Ancho stores the offsets with
 //! the rows, and joins no consumer group.
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::Arc;
 
-use ancho_core::{error::Result, release::ClusterVersion, source::remote::Remote};
+use ancho_core::{error::Result, source::remote::Remote};
 use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
 
@@ -32,12 +29,11 @@ pub(crate) fn changes(remote: &Remote) -> Result<Arc<dyn ChangeSource>> {
 #[derive(Debug)]
 struct Topic {
     remote: Remote,
-    stores_defaults: AtomicBool,
 }
 
 impl Topic {
     fn new(remote: &Remote) -> Self {
-        Self { remote: remote.clone(), stores_defaults: AtomicBool::new(true) }
+        Self { remote: remote.clone() }
     }
 
     async fn partitions(&self) -> Result<Vec<Arc<Partition>>> {
@@ -85,12 +81,7 @@ impl ChangeSource for Topic {
         position: &Position,
         columns: &Followed,
     ) -> Result<Box<dyn ChangeStream>> {
-        let (offsets, stores_defaults) = (Offsets::of(position)?, self.stores_defaults.load(Ordering::Relaxed));
-        Box::pin(stream::follow(&self.remote, offsets, columns, stores_defaults)).await
-    }
-
-    fn limit_positions(&self, version: ClusterVersion) {
-        self.stores_defaults.store(version >= ClusterVersion::V4, Ordering::Relaxed);
+        Box::pin(stream::follow(&self.remote, Offsets::of(position)?, columns)).await
     }
 
     async fn end_order(&self) -> Result<Option<u64>> {

@@ -104,7 +104,7 @@ pub(crate) async fn lose_schedulers(cluster: &mut Processes, from_backup: bool) 
     wait_until("a leader", PATIENCE, || async {
         client.status().await?;
         let versions: serde_json::Value = serde_json::from_slice(&client.action("ancho.upgrade_status", "").await?)?;
-        Ok((versions["cluster_version"].as_u64() >= Some(2)).then_some(()))
+        Ok((versions["cluster_version"].as_u64() >= Some(4)).then_some(()))
     })
     .await
 }

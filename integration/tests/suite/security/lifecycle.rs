@@ -1,5 +1,4 @@
-//! Users, grants, views and constraints before an upgrade is finalized; these, roles, policies and workload classes after a
-//! restore or a restart.
+//! Users, grants, views, constraints, roles, policies and workload classes after a restore or a restart.
 mod full {
     use std::{fs, path::Path, process::Command, time::Duration};
 
@@ -20,10 +19,7 @@ mod full {
 
     use futures::future::try_join_all;
 
-    use crate::{
-        released::fixture::Fixture,
-        security::roles::{all, column, denied},
-    };
+    use crate::security::roles::{all, column, denied};
 
     const WAIT: Duration = Duration::from_secs(90);
 
@@ -93,45 +89,11 @@ mod full {
         Ok((done.status.success(), String::from_utf8([done.stdout, done.stderr].concat())?))
     }
 
-    async fn ancho(fixture: &Fixture, arguments: &[&str]) -> Result<(bool, String)> {
-        let mut command = Command::new(binary()?);
-        command.args(arguments).arg("--data-dir").arg(fixture.dir());
-        output(command).await
-    }
-
     async fn restore(cluster: &Processes, flags: &[&str]) -> Result<(bool, String)> {
         let mut command = Command::new(binary()?);
         command.args(["cluster", "restore", "--url", &cluster.flight_url(0)]).args(flags);
         command.env("ANCHO_TLS_CA", cluster.ca_path()).env("ANCHO_TOKEN", cluster.admin_token().context("no token")?);
         output(command).await
-    }
-
-    #[test]
-    fn at_version_1_the_admin_logs_in_and_new_statements_are_refused_by_name() {
-        run(async {
-            let _turn = turns::shared().await?;
-            let fixture = Fixture::unpack()?;
-            let (is_up, text) = ancho(&fixture, &["up", "--secure", "--schedulers", "1", "--executors", "2"]).await?;
-            ensure!(is_up, "{text}");
-            let (_, user) = ancho(&fixture, &["sql", "--format", "csv", "-c", "SELECT current_user AS u"]).await?;
-            ensure!(user.lines().eq(["u", "admin"]), "{user}");
-            for (sql, name) in [
-                ("CREATE USER ann PASSWORD 'x'", "CREATE USER"),
-                ("CREATE API KEY k", "CREATE API KEY"),
-                ("GRANT SELECT ON int_key TO ann", "GRANT"),
-                ("CREATE VIEW v AS SELECT 1 AS a", "CREATE VIEW"),
-                ("CREATE SCHEMA s", "CREATE SCHEMA"),
-                ("COMMENT ON TABLE int_key IS 'x'", "COMMENT ON"),
-                ("CREATE TABLE c (a INT CHECK (a > 0))", "CHECK or UNIQUE constraint"),
-            ] {
-                let (is_done, text) = ancho(&fixture, &["sql", "-c", sql]).await?;
-                ensure!(!is_done && text.contains(&format!("{name} needs cluster version 2")), "{sql}: {text}");
-            }
-            let sql = "CREATE TABLE u (a INT, b INT UNIQUE) PARTITION BY (a)";
-            let (is_done, text) = ancho(&fixture, &["sql", "-c", sql]).await?;
-            ensure!(!is_done && text.contains("across partitions needs cluster version 3"), "{text}");
-            Ok(())
-        });
     }
 
     #[test]
@@ -171,7 +133,7 @@ mod full {
                 let admin = cluster.anonymous_client(0)?.with_password("admin", ADMIN_PASSWORD);
                 let status = admin.action("ancho.upgrade_status", "").await?;
                 let status: serde_json::Value = serde_json::from_slice(&status)?;
-                Ok((status["cluster_version"].as_u64() >= Some(2)).then_some(()))
+                Ok((status["cluster_version"].as_u64() >= Some(4)).then_some(()))
             })
             .await?;
             cluster.log_in().await?;

@@ -30,38 +30,41 @@ pub(super) const LOADS: &str = "loads";
 /// Names of all tables.
 pub fn names() -> impl Iterator<Item = &'static str> {
     static ALL: LazyLock<BTreeSet<&str>> = LazyLock::new(|| {
-        NAMES
-            .into_iter()
-            .chain([super::change_streams::NAME, "catalogs", disks::NAME, "dropped_tables", "relayouts"])
-            .chain([activity::SESSIONS, activity::SHAPES, reorders::NAME, super::topics::NAME, workload_classes::NAME])
-            .collect()
+        BTreeSet::from([
+            activity::SESSIONS,
+            activity::SHAPES,
+            "api_keys",
+            "catalogs",
+            super::change_streams::NAME,
+            clustering::NAME,
+            "comments",
+            disks::NAME,
+            "dropped_tables",
+            "executors",
+            "grants",
+            "leases",
+            LOADS,
+            "moves",
+            "partitions",
+            queries::NAME,
+            "refreshes",
+            "rejected_writes",
+            "relayouts",
+            reorders::NAME,
+            scrub::FINDINGS,
+            scrub::SCRUBS,
+            "snapshots",
+            "tables",
+            super::topics::NAME,
+            "users",
+            "versions",
+            workload_classes::NAME,
+            "write_back",
+            "writes",
+        ])
     });
     ALL.iter().copied()
 }
-
-/// Names of the tables of cluster version 2. The length is part of its type, so later ones are only in `names()`.
-pub const NAMES: [&str; 20] = [
-    "api_keys",
-    clustering::NAME,
-    "comments",
-    "executors",
-    "grants",
-    "leases",
-    LOADS,
-    "moves",
-    "partitions",
-    queries::NAME,
-    "refreshes",
-    "rejected_writes",
-    scrub::FINDINGS,
-    scrub::SCRUBS,
-    "snapshots",
-    "tables",
-    "users",
-    "versions",
-    "write_back",
-    "writes",
-];
 
 /// A `system` table as of a revision of the state, without the values of tables that `access` may not read.
 pub(crate) fn table_for(

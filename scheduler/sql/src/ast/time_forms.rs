@@ -76,13 +76,6 @@ fn drop_fields(interval: &mut Interval) {
     }
 }
 
-/// Whether a precision or a range of fields decides what the string means.
-pub(super) fn needs_fields(interval: &Interval) -> bool {
-    let mut plain = interval.clone();
-    drop_fields(&mut plain);
-    plain.last_field.is_some() || plain.leading_precision.is_some()
-}
-
 pub(crate) fn rewrite_one(expr: &mut Expr) {
     let take = |expr: &mut Expr| mem::replace(expr, Expr::value(Value::Null));
     respell_written(expr);

@@ -282,7 +282,6 @@ async fn keys_of(
 #[cfg(test)]
 mod tests {
     use ancho_control::state::testing::new_table;
-    use ancho_core::release::ClusterVersion;
     use uuid::Uuid;
 
     use super::*;
@@ -290,7 +289,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_purge_does_not_succeed_while_a_file_is_held() {
-        let (mut cluster, (_, store)) = (cluster_of(&["a"], ClusterVersion::V4), Faulty::open());
+        let (mut cluster, (_, store)) = (cluster_of(&["a"]), Faulty::open());
         let table = cluster.create(new_table("t", 1, &["a"]));
         let (state, id) = (&cluster.0, cluster.partition(table, 0).id);
         let (folder, partition) = (names::journal("c", id), (&*state.tables[&table], id));

@@ -58,7 +58,7 @@ async fn the_clean_up_leaves_every_version_of_the_retention_whole() {
     let store = location.open().unwrap();
     let mut cluster = Cluster::with_executors(&["a"]);
     cluster.ok(Command::InitCluster { cluster_id: "one".into() });
-    cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V3 });
+    cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V4 });
     cluster.ok(Command::SetSnapshotLocation { location: location.clone() });
     let params = [("durability".into(), "object_store".into()), ("undo_retention".into(), "3d".into())].into();
     let id = cluster.create(NewTable { params, ..new_table("t", 1, &["a"]) });

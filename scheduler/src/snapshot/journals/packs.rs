@@ -190,7 +190,6 @@ mod tests {
     use ancho_core::{
         clock::now_ms,
         ids::{RequestId, TableId, WriteId},
-        release::ClusterVersion,
         snapshot::{SnapshotLocation, StoredObject, head::GRACE, pack::PackWriter},
     };
     use serde_json::json;
@@ -214,7 +213,7 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let location =
                 SnapshotLocation::parse(&format!("file://{}", dir.path().display()), &BTreeMap::new()).unwrap();
-            let mut cluster = cluster_of(&["a"], ClusterVersion::V4);
+            let mut cluster = cluster_of(&["a"]);
             cluster.ok(Command::SetSnapshotLocation { location: location.clone() });
             let params =
                 [("durability".into(), "object_store".into()), ("undo_retention".into(), retention.into())].into();

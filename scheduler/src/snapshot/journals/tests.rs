@@ -3,7 +3,7 @@ use ancho_control::state::{
     NewTable,
     testing::{Cluster, new_table, write},
 };
-use ancho_core::{error::ErrorKind, ids::WriteId, release::ClusterVersion};
+use ancho_core::{error::ErrorKind, ids::WriteId};
 use uuid::Uuid;
 
 use super::*;
@@ -68,8 +68,8 @@ struct Journals {
 
 impl Journals {
     /// With four commits to each table.
-    async fn new(version: ClusterVersion, tables: &[&str]) -> Self {
-        let ((faulty, store), mut cluster) = (Faulty::open(), cluster_of(&["a"], version));
+    async fn new(tables: &[&str]) -> Self {
+        let ((faulty, store), mut cluster) = (Faulty::open(), cluster_of(&["a"]));
         let location = SnapshotLocation::parse("file:///unused", &BTreeMap::new()).unwrap();
         cluster.ok(Command::SetSnapshotLocation { location: location.clone() });
         let mut journals = Self { faulty, store, location, cluster, swept: Swept::new() };
@@ -141,7 +141,7 @@ impl Journals {
 
 #[tokio::test]
 async fn a_journal_is_listed_once_if_it_has_changed_or_is_due() {
-    let mut journals = Journals::new(ClusterVersion::V4, &["t", "u"]).await;
+    let mut journals = Journals::new(&["t", "u"]).await;
     let (t, u) = (journals.folder(0), journals.folder(1));
     let foreign = [format!("{}/other/object", names::journals("c")), format!("{t}/other/object")];
     for key in &foreign {
@@ -171,7 +171,7 @@ async fn a_journal_is_listed_once_if_it_has_changed_or_is_due() {
 
 #[tokio::test]
 async fn a_held_file_stays_with_its_sidecar_until_it_is_released() {
-    let mut journals = Journals::new(ClusterVersion::V4, &["t"]).await;
+    let mut journals = Journals::new(&["t"]).await;
     let holding = journals.holding(&[&journals.file(0, 0)]);
     let stale = Scripted { is_stale: true, ..journals.holding(&[]) };
     let silent = Scripted { usage: None, ..journals.holding(&[]) };
@@ -185,15 +185,11 @@ async fn a_held_file_stays_with_its_sidecar_until_it_is_released() {
     assert_eq!([journals.has(0).await, journals.has(1).await], [(true, true), (false, false)]);
     assert_eq!(journals.listings().await.0, 2);
     assert_eq!([journals.has(0).await, journals.has(3).await], [(false, false), (true, true)]);
-
-    let mut older = Journals::new(ClusterVersion::V3, &["t"]).await;
-    let silent = Scripted { usage: None, ..older.holding(&[]) };
-    assert_eq!(older.clean(&silent).await, Ok(6), "nobody is asked");
 }
 
 #[tokio::test]
 async fn a_corrupt_or_unknown_journal_holds_up_no_other() {
-    let mut journals = Journals::new(ClusterVersion::V4, &["t", "u", "v"]).await;
+    let mut journals = Journals::new(&["t", "u", "v"]).await;
     journals.put(&names::checkpoint(&journals.folder(0), Uuid::from_u128(4))).await;
     let mut cluster = journals.holding(&[]);
     cluster.usage.as_mut().unwrap().unknown.insert(journals.cluster.partition(journals.table(1).id, 0).id);
@@ -206,7 +202,7 @@ async fn a_corrupt_or_unknown_journal_holds_up_no_other() {
 #[tokio::test]
 async fn a_sweep_may_fail_at_each_request() {
     for failing in 0.. {
-        let mut journals = Journals::new(ClusterVersion::V4, &["t"]).await;
+        let mut journals = Journals::new(&["t"]).await;
         let (folder, held) = (journals.folder(0), journals.file(0, 0));
         let (segment, gone) = (format!("{folder}/history/{:020}_77.json", 1), names::journal("c", PartitionId(99)));
         for key in [segment.clone(), names::file(&gone, Uuid::nil()), names::file_metadata(&gone, Uuid::nil())] {

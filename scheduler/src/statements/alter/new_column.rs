@@ -90,7 +90,7 @@ impl Plan {
             return Err(Error::conflict(text));
         }
         if self.define_column(session, state, column).boxed().await? {
-            self.begin_copy(state)?;
+            self.begin_copy()?;
         }
         if let Some(key) = &column.key {
             self.add_key(state, key)?;

@@ -203,7 +203,7 @@ impl Plan {
     }
 
     /// Decides on a copy.
-    pub(super) fn begin_copy(&mut self, state: &ClusterState) -> Result<()> {
+    pub(super) fn begin_copy(&mut self) -> Result<()> {
         if self.former.dataset.is_some() {
             let text = format!("table {} is a dataset, which its spec defines; change that", self.former.name);
             return Err(Error::unsupported(text));
@@ -222,7 +222,7 @@ impl Plan {
         }
         // The expressions of a layout never change, since its history is read by them.
         self.table().altered(&rename)?;
-        self.begin_copy(state)?;
+        self.begin_copy()?;
         let command = column_command(state, self.table(), rename)?;
         self.take(command)?;
         for expression in &mut self.rewrite.table.partition_spec.expressions {
@@ -296,7 +296,7 @@ impl Plan {
             check_key_name(state, table, name)?;
         }
         let name = stored_key_name(state, &table.name, key.name.clone());
-        self.begin_copy(state)?;
+        self.begin_copy()?;
         self.rewrite.table.primary_key.clone_from(&key.columns);
         self.rewrite.table.params.extend(name.map(|name| (KEY_NAME.to_owned(), name)));
         Ok(())
@@ -348,7 +348,7 @@ impl Plan {
 
     /// The key's columns stay `NOT NULL`.
     fn drop_key(&mut self, state: &ClusterState, cascades: bool) -> Result<()> {
-        self.begin_copy(state)?;
+        self.begin_copy()?;
         let (id, key) = (self.former.id, self.former.primary_key.clone());
         let is_key = |columns: &[String]| columns.len() == key.len() && columns.iter().all(|name| key.contains(name));
         for other in state.listed() {

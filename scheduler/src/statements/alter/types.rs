@@ -73,7 +73,7 @@ impl Plan {
         if using.is_none() {
             check_assignable(&from, &to, "write USING with a cast")?;
         }
-        self.begin_copy(state)?;
+        self.begin_copy()?;
         // Generated columns and identities have their conditions.
         column_command(state, self.table(), ColumnChange::Widen { column: to.clone() })?;
         let value = match (using, &self.rewrite.values[index]) {

@@ -20,14 +20,10 @@ mod undo;
 mod widening;
 mod xa;
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::Arc;
 
 use ancho_core::{
     error::{Error, Result},
-    release::ClusterVersion,
     source::remote::{Remote, mysql::ConnectOptions},
 };
 use ancho_macros::async_trait;
@@ -49,14 +45,12 @@ use crate::{
 };
 
 pub(crate) fn changes(remote: &Remote) -> Result<Arc<dyn ChangeSource>> {
-    Ok(Arc::new(Binlog { remote: remote.clone(), has_cascades: AtomicBool::new(false) }))
+    Ok(Arc::new(Binlog { remote: remote.clone() }))
 }
 
 #[derive(Debug)]
 struct Binlog {
     remote: Remote,
-    /// Whether new subscriptions may have cascades in their streams.
-    has_cascades: AtomicBool,
 }
 
 impl Binlog {
@@ -85,10 +79,6 @@ impl ChangeSource for Binlog {
         true
     }
 
-    fn limit_positions(&self, version: ClusterVersion) {
-        self.has_cascades.store(version >= ClusterVersion::V4, Ordering::Relaxed);
-    }
-
     async fn describe(&self) -> Result<SourceTableRef> {
         Ok(Arc::new(MysqlTable::open(&self.remote).await?))
     }
@@ -115,8 +105,7 @@ impl ChangeSource for Binlog {
         let executed = gtids(&mut connection, "gtid_executed").await?;
         let definition = self.definition(&mut connection).await?;
         // Only if rows keep their keys may a cascade come again that the copy has already.
-        let has_cascades = self.has_cascades.load(Ordering::Relaxed)
-            && !primary_key.is_empty()
+        let has_cascades = !primary_key.is_empty()
             && !definition
                 .parents
                 .iter()

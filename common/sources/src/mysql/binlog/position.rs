@@ -15,7 +15,7 @@ pub(super) struct BinlogToken {
     pub(super) definition: u32,
     /// How many of them exist here. Later statements of the log add the others.
     pub(super) columns: usize,
-    /// A hash of the foreign keys, if the stream has their cascades. From cluster version 4 on.
+    /// A hash of the foreign keys, if the stream has their cascades.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) cascades: Option<u32>,
 }

@@ -90,7 +90,7 @@ impl Joining {
         Ok(Self { source: source.clone(), options, server, own, shared, key })
     }
 
-    /// A copy from a slot of the table's own, with a position in the form of cluster version 2.
+    /// A copy from a slot of the table's own.
     pub(super) async fn alone(self) -> Result<InitialCopy> {
         self.own.remove(&self.server.client).await?;
         match Box::pin(self.create_own()).await {

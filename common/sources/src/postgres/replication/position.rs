@@ -24,7 +24,7 @@ pub(super) struct History {
     pub forks: Vec<(u32, Lsn)>,
 }
 
-/// Its optional parts need cluster version 3.
+/// A position of cluster version 2 lacks the optional parts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Token {
     /// The system identifier, which `initdb` chooses.

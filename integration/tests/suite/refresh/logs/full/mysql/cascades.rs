@@ -4,7 +4,6 @@ use std::{
     time::Duration,
 };
 
-use ancho_core::release::ClusterVersion;
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use ancho_sources::table::ScanRequest;
 use anyhow::{Context, ensure};
@@ -71,8 +70,8 @@ async fn a_copy_keeps_cascades_and_undoes_the_rest(mysql: &Mysql) -> anyhow::Res
     create(mysql, "early", "id int PRIMARY KEY", "id int PRIMARY KEY, p int").await?;
     let remote = remote(&mysql.spec("early", "early", CHANGES))?;
     let (source, key) = (ancho_sources::changes(&remote)?, ["id".to_owned()]);
-    let released = source.subscribe("s", &key).await?;
-    source.limit_positions(ClusterVersion::V4);
+    // Without a key, a subscription gets no cascades.
+    let keyless = source.subscribe("s", &[]).await?;
     let copy = source.subscribe("s", &key).await?;
     let later = "DELETE FROM early_parent WHERE id = 1; INSERT INTO early_parent VALUES (1); \
         INSERT INTO early VALUES (4, 1); DELETE FROM early WHERE id = 2";
@@ -89,8 +88,8 @@ async fn a_copy_keeps_cascades_and_undoes_the_rest(mysql: &Mysql) -> anyhow::Res
     let settles_at = source.copy_settles_at(&copy.position).await?;
     ensure!(settles_at > copy.position.order, "{settles_at:?}");
 
-    let split = released.table.splits(request()).await?.remove(0);
-    let refused = ancho_sources::read(&remote, split, released.table.schema(), 8).await.err();
+    let split = keyless.table.splits(request()).await?.remove(0);
+    let refused = ancho_sources::read(&remote, split, keyless.table.schema(), 8).await.err();
     ensure!(refused.as_ref().is_some_and(|error| error.message.contains("may have cascaded")), "{refused:?}");
     Ok(())
 }
