@@ -11,6 +11,7 @@ use ancho_core::{
     duty::Supervisor,
     ids::ExecutorId,
     node_calls::NodeCalls,
+    release::ExecutorRelease,
     trace::Traced,
 };
 use ancho_exec::plan::{host::ScanHost, one_call::TaskService, running::RunningQueries, session::plan_key};
@@ -307,13 +308,12 @@ fn hello(
     url: &str,
     group: Option<&str>,
 ) -> proto::Hello {
-    let release = env!("CARGO_PKG_VERSION");
     proto::Hello {
         cluster_id: data_dir.cluster_id().unwrap_or_default(),
         executor_id: data_dir.executor_id().0,
         incarnation: incarnation.to_owned(),
         url: url.to_owned(),
-        version: group.map_or_else(|| release.to_owned(), |group| compute_group::tag(release, group)),
+        version: ExecutorRelease { group: group.map(str::to_owned), ..ExecutorRelease::current() }.to_string(),
         plan_key: plan_key(),
         streams: options.streams.max(1),
         memory_bytes: options.memory_bytes,

@@ -93,7 +93,7 @@ impl Fence {
                 }
             }
             (Self::ExecutorVersion, Command::RegisterExecutor { version, .. }) => {
-                *version = Release::BUILT.cluster_versions.tag("0.2.0");
+                version.cluster_versions.max = Release::BUILT.cluster_versions.max;
             }
             _ => {}
         }

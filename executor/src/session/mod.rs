@@ -110,7 +110,7 @@ impl Session {
     /// executor to go on.
     pub(crate) fn spawn(
         data_dir: Arc<DataDir>,
-        mut hello: proto::Hello,
+        hello: proto::Hello,
         scheduler_urls: Vec<String>,
         links: SessionLinks,
         stop: watch::Receiver<bool>,
@@ -124,12 +124,6 @@ impl Session {
             .map_err(Error::io("creating the session's runtime for", data_dir.path()))?;
         let (done, ended) = tokio::sync::oneshot::channel();
         let dir = data_dir.path().to_owned();
-        let mut versions = Release::current().cluster_versions;
-        // An older leader would take a member for an owner.
-        if ancho_core::compute_group::untag(&hello.version).1.is_some() {
-            versions.min = versions.min.max(ancho_core::release::ClusterVersion::V4);
-        }
-        hello.version = versions.tag(&hello.version);
         links.cluster.set_schedulers(scheduler_urls.clone());
         let session = Self {
             data_dir,

@@ -109,7 +109,7 @@ fn executors(state: &ClusterState) -> Vec<Value> {
         .map(|e| {
             let held: Vec<_> = partitions().filter(|p| p.owners.contains(&e.id)).collect();
             json!({
-                "id": e.id, "url": e.url, "state": liveness(e.liveness), "draining": e.draining, "version": e.release(), "streams": e.streams,
+                "id": e.id, "url": e.url, "state": liveness(e.liveness), "draining": e.draining, "version": e.release.number, "streams": e.streams,
                 "partitions": held.len(), "bytes": held.iter().map(|p| p.bytes).sum::<u64>(), "zone": e.zone,
                 "compute_group": e.group(),
             })

@@ -96,9 +96,9 @@ fn executors(state: &ClusterState) -> impl Iterator<Item = Node> {
         role: Role::Executor,
         id: executor.id.to_string(),
         url: executor.url.clone(),
-        release: Some(executor.release().to_owned()),
+        release: Some(executor.release.number.clone()),
         plan_key: Some(executor.plan_key.clone()),
-        versions: Some(executor.cluster_versions()),
+        versions: Some(executor.release.cluster_versions),
         up: executor.liveness == Liveness::Up,
     })
 }

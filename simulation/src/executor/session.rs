@@ -1,7 +1,7 @@
 //! The executor's end of a session.
 use std::{sync::Arc, time::Instant};
 
-use ancho_core::release::{ClusterVersion, VersionRange};
+use ancho_core::release::{ClusterVersion, ExecutorRelease, VersionRange};
 use ancho_executor::{
     host::assigned::Pieces,
     session::{Reporter, Unacknowledged},
@@ -54,7 +54,7 @@ impl Executor {
             incarnation: self.incarnation.clone(),
             url: format!("http://e{}", self.index),
             streams: 1,
-            version: if versions.max == ClusterVersion::V1 { "0.1.0".into() } else { versions.tag("0.2.0") },
+            version: ExecutorRelease { cluster_versions: versions, ..ExecutorRelease::current() }.to_string(),
             ..v1::Hello::default()
         };
         context.send(Node::Scheduler(connection.to), Message::Up(id, Up::Hello(hello)));

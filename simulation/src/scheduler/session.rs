@@ -14,7 +14,7 @@ use ancho_control::{
     },
     state::ClusterState,
 };
-use ancho_core::release::VersionRange;
+use ancho_core::release::ExecutorRelease;
 use ancho_proto::v1::{Beat, session_down::Body};
 use tokio::time::Instant as LedgerInstant;
 
@@ -183,7 +183,8 @@ impl Scheduler {
         if session.correcting || !session.welcomed {
             return;
         }
-        let too_old = VersionRange::untag(&session.claims.hello.version).1.max < self.state.cluster_version();
+        let too_old = ExecutorRelease::from(session.claims.hello.version.as_str()).cluster_versions.max
+            < self.state.cluster_version();
         if standing != Some(Standing::Held) || too_old {
             return self.hang_up(connection, context);
         }

@@ -1,7 +1,4 @@
 //! Compute groups: their names, and what their members ask of schedulers and owners (docs/compute-groups.md).
-//!
-//! A member reports its group in the build metadata of its release number, beside its cluster versions:
-//! `0.3.0+group.bi+cluster.4-4`. So it is never registered without it, and a cluster below version 4 refuses it.
 use serde::{Deserialize, Serialize};
 
 use crate::runtime::{
@@ -16,7 +13,6 @@ pub const DROPPED_CALL: &str = "DroppedPartitions";
 /// Tells an owner that the export with this ID has been read.
 pub const END_EXPORT_CALL: &str = "EndExport";
 
-const MARK: &str = "+group.";
 const MAX_NAME_BYTES: usize = 63;
 
 /// Where a member gets a partition.
@@ -48,27 +44,12 @@ pub fn check_name(name: &str) -> Result<()> {
     )))
 }
 
-/// The release number with a group appended.
-#[must_use]
-pub fn tag(release: &str, group: &str) -> String {
-    format!("{release}{MARK}{group}")
-}
-
-/// Splits what [`tag`] joined. `apply` depends on this function, so its results must never change.
-#[must_use]
-pub fn untag(tagged: &str) -> (&str, Option<&str>) {
-    tagged.split_once(MARK).map_or((tagged, None), |(release, group)| (release, Some(group)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_group_is_read_back() {
-        assert_eq!(tag("0.3.0", "bi-2"), "0.3.0+group.bi-2");
-        assert_eq!(untag("0.3.0+group.bi-2"), ("0.3.0", Some("bi-2")));
-        assert_eq!(untag("0.3.0"), ("0.3.0", None));
+    fn a_name_is_lower_case_and_has_no_separator() {
         assert_eq!(["bi_2", "", "BI", "a+b"].map(|name| check_name(name).is_ok()), [true, false, false, false]);
     }
 }

@@ -1,11 +1,12 @@
 //! What this build can speak: the cluster versions that it supports, and the version of its plans.
+mod executor;
 mod gate;
-mod tag;
 
 use std::{fmt, sync::OnceLock};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::executor::ExecutorRelease;
 use crate::runtime::error::{Error, Result};
 
 /// The replicated number that gates commands, fields, rules of `apply` and stored formats.

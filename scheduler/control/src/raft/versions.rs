@@ -133,7 +133,7 @@ mod tests {
         let raise = Command::RaiseClusterVersion { to: ClusterVersion::V2 };
         cluster.ok(register("a", "1"));
         assert_eq!(check_command(&cluster.0, &raise), Ok(()));
-        cluster.0.executors.values_mut().for_each(|executor| executor.version = "0.1.0".into());
+        cluster.0.executors.values_mut().for_each(|executor| executor.release = "0.1.0".into());
         let error = check_command(&cluster.0, &raise).expect_err("an old executor");
         assert!(error.message.contains("executor a at http://a"), "{error}");
     }

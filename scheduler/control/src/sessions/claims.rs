@@ -107,7 +107,7 @@ impl Claims {
             executor: self.id.clone(),
             incarnation: self.hello.incarnation.clone(),
             url: self.hello.url.clone(),
-            version: self.hello.version.clone(),
+            version: self.hello.version.as_str().into(),
             plan_key: self.hello.plan_key.clone(),
             streams: self.hello.streams.max(1),
             zone: self.hello.zone.clone(),

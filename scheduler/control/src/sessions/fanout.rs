@@ -116,7 +116,7 @@ fn changed_partitions<'a>(former: &'a ClusterState, state: &'a ClusterState) -> 
 
 #[cfg(test)]
 mod tests {
-    use ancho_core::{ids::WriteId, release::Release};
+    use ancho_core::{ids::WriteId, release::ExecutorRelease};
     use ancho_proto::v1;
 
     use super::*;
@@ -135,7 +135,7 @@ mod tests {
         let table = cluster.create(new_table("t", 6, &["a", "b"]));
         let mut fanout = Fanout::default();
         let mut sessions = ["a", "b", "c"].map(|name| {
-            let version = Release::BUILT.cluster_versions.tag("0.2.0");
+            let version = ExecutorRelease::current().to_string();
             let hello = v1::Hello { executor_id: name.into(), version, ..Default::default() };
             (fanout.subscribe(&id(name)), Feed::new(&hello), Feed::new(&hello))
         });

@@ -8,7 +8,7 @@ use std::{
 use ancho_core::{
     ids::{ExecutorId, PartitionId, TableId},
     recovery::Lineage,
-    release::{ClusterVersion, VersionRange},
+    release::{ClusterVersion, ExecutorRelease},
 };
 use ancho_proto::v1::{self, session_down::Body as Down};
 use prost::Message;
@@ -132,7 +132,7 @@ impl Feed {
     pub fn new(hello: &v1::Hello) -> Self {
         Self {
             executor: ExecutorId(hello.executor_id.clone()),
-            takes_changes: VersionRange::untag(&hello.version).1.max >= ClusterVersion::V2,
+            takes_changes: ExecutorRelease::from(hello.version.as_str()).cluster_versions.max >= ClusterVersion::V2,
             state: None,
             told: BTreeMap::new(),
             tables: BTreeMap::new(),

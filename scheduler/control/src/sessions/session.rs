@@ -1,7 +1,7 @@
 //! One session of one executor, from its hello to its end.
 use std::{pin::Pin, sync::Arc, time::Duration};
 
-use ancho_core::{compute_group, error::Error, ids::ExecutorId, release::VersionRange};
+use ancho_core::{error::Error, ids::ExecutorId, release::ExecutorRelease};
 use ancho_proto::v1::{
     Ack, ClusterInfo, Copied, Hello, NotLeader, SessionDown, SessionUp, Welcome, session_down::Body as Down,
     session_up::Body as Up,
@@ -167,10 +167,10 @@ impl Session {
             )));
         }
         // A new leader may not have applied the version that the executor needs yet.
-        let oldest = VersionRange::untag(&hello.version).1.min;
-        let reached = |state: &ClusterState| state.cluster_version() >= oldest;
+        let release = ExecutorRelease::from(hello.version.as_str());
+        let reached = |state: &ClusterState| state.cluster_version() >= release.cluster_versions.min;
         let _ = wait_until(self.inner.raft.watch(), reached, Instant::now() + NAME_TIMEOUT).await;
-        if let Some(group) = compute_group::untag(VersionRange::untag(&hello.version).0).1 {
+        if let Some(group) = &release.group {
             let joins = self.inner.raft.state().check_may_join(&ExecutorId(hello.executor_id.clone()), group);
             joins.map_err(|error| End::Refused(error.message))?;
         }
@@ -317,10 +317,6 @@ impl Session {
     async fn tell_cluster(&mut self, held: &mut Held, state: &ClusterState) -> Ended<()> {
         // An executor that was marked down by mistake keeps its session, and `apply` checks only those that are up.
         check_release(&held.claims.hello, state)?;
-        // Release 0.1.0 does not know the message.
-        if VersionRange::untag(&held.claims.hello.version).1 == VersionRange::default() {
-            return Ok(());
-        }
         let scheduler_urls = self.inner.raft.member_urls().into_values().collect();
         let info = ClusterInfo { cluster_version: state.cluster_version().0, scheduler_urls };
         if held.told_cluster.as_ref() == Some(&info) {
@@ -389,7 +385,7 @@ impl Held {
 
 /// Refuses an executor that does not support the cluster version.
 fn check_release(hello: &Hello, state: &ClusterState) -> Ended<()> {
-    let (_, versions) = VersionRange::untag(&hello.version);
+    let versions = ExecutorRelease::from(hello.version.as_str()).cluster_versions;
     let executor = format!("executor {} at {}", hello.executor_id, hello.url);
     versions.check(&executor, state.cluster_version()).map_err(|error| End::Refused(error.message))
 }

@@ -121,7 +121,7 @@ fn hello(executor: &str, incarnation: &str) -> Hello {
         executor_id: executor.into(),
         incarnation: incarnation.into(),
         url: format!("http://{executor}"),
-        version: ancho_core::release::Release::current().cluster_versions.tag("0.1.0"),
+        version: ancho_core::release::ExecutorRelease::current().to_string(),
         plan_key: "p".into(),
         streams: 2,
         memory_bytes: 0,

@@ -68,7 +68,7 @@ impl ClusterState {
                     id: executor,
                     incarnation,
                     url,
-                    version,
+                    release: version,
                     plan_key,
                     streams,
                     zone,

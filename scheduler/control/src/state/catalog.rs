@@ -169,7 +169,7 @@ impl Catalog {
             id: executor.id.clone(),
             incarnation: executor.incarnation.clone(),
             url: executor.url.clone(),
-            version: executor.version.clone(),
+            release: executor.release.clone(),
             plan_key: executor.plan_key.clone(),
             zone: executor.zone.clone(),
             liveness: Liveness::Down,

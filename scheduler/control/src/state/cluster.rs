@@ -370,8 +370,8 @@ pub struct Executor {
     pub incarnation: String,
     /// Where it is reached.
     pub url: String,
-    /// Release it runs, with the cluster versions that it supports: see [`release`](Self::release).
-    pub version: String,
+    #[serde(rename = "version")]
+    pub release: ancho_core::release::ExecutorRelease,
     /// Plans are exchanged only between processes with the same one.
     pub plan_key: String,
     /// Streams per task that it wants (its cores).
@@ -395,6 +395,12 @@ pub struct Executor {
 }
 
 impl Executor {
+    /// The compute group that it is a member of. A member owns nothing.
+    #[must_use]
+    pub fn group(&self) -> Option<&str> {
+        self.release.group.as_deref()
+    }
+
     /// Whether partitions may be given to it.
     #[must_use]
     pub fn may_take(&self) -> bool {

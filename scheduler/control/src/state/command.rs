@@ -7,7 +7,7 @@ use ancho_core::{
     fingerprint::Fingerprint,
     ids::{ExecutorId, PartitionId, RequestId, TableId, WriteId},
     partition::{PartitionKey, PartitionSpec},
-    release::ClusterVersion,
+    release::{ClusterVersion, ExecutorRelease},
     snapshot::SnapshotLocation,
 };
 use serde::{Deserialize, Serialize};
@@ -54,7 +54,7 @@ pub enum Command {
         /// Where it is reached.
         url: String,
         /// Release it runs.
-        version: String,
+        version: ExecutorRelease,
         /// Plan compatibility.
         plan_key: String,
         /// Streams per task.

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_core::{
     ids::{ExecutorId, RequestId, TableId},
     partition::{PartitionKey, PartitionSpec},
-    release::Release,
+    release::{ClusterVersion, ExecutorRelease, Release, VersionRange},
 };
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema};
 
@@ -31,7 +31,11 @@ pub fn register(name: &str, incarnation: &str) -> Command {
         executor: id(name),
         incarnation: incarnation.into(),
         url: format!("http://{name}"),
-        version: Release::current().cluster_versions.tag("0.1.0"),
+        version: ExecutorRelease {
+            // Tests replay the commands of every cluster version.
+            cluster_versions: VersionRange { min: ClusterVersion::V1, ..Release::current().cluster_versions },
+            ..ExecutorRelease::current()
+        },
         plan_key: "p".into(),
         streams: 4,
     }

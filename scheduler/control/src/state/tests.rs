@@ -107,7 +107,7 @@ fn an_address_belongs_to_the_executor_that_took_it_last() {
         executor: id("b"),
         incarnation: "1".into(),
         url: "http://a".into(),
-        version: String::new(),
+        version: "".into(),
         plan_key: String::new(),
         streams: 1,
     });

@@ -30,9 +30,8 @@
 //!
 //! Propose it with `raft::submit::propose`. `Step::Apply` makes it a part of a transaction.
 use ancho_core::{
-    compute_group,
     error::{Error, Result},
-    release::{ClusterVersion, VersionRange},
+    release::ClusterVersion,
     spec::DatasetSpec,
     storable::INTERVAL,
     table_options::{REORDER, SPREAD, has_new_tuning, undo::UNDO_RETENTION},
@@ -176,27 +175,9 @@ fn definition_since(definition: Option<&String>) -> ClusterVersion {
 }
 
 impl Executor {
-    /// The number of its release.
-    #[must_use]
-    pub fn release(&self) -> &str {
-        compute_group::untag(VersionRange::untag(&self.version).0).0
-    }
-
-    /// The compute group that it is a member of. A member owns nothing.
-    #[must_use]
-    pub fn group(&self) -> Option<&str> {
-        compute_group::untag(VersionRange::untag(&self.version).0).1
-    }
-
-    /// The cluster versions that it supports.
-    #[must_use]
-    pub fn cluster_versions(&self) -> VersionRange {
-        VersionRange::untag(&self.version).1
-    }
-
     /// Checks that it can run in a cluster at `version`.
     pub(super) fn check_supports(&self, version: ClusterVersion) -> Result<()> {
-        self.cluster_versions().check(&format!("executor {} at {}", self.id, self.url), version)
+        self.release.cluster_versions.check(&format!("executor {} at {}", self.id, self.url), version)
     }
 }
 
@@ -231,12 +212,10 @@ impl ClusterState {
 
     /// Checks that every executor that is up supports version `to`.
     pub(crate) fn check_raise(&self, to: ClusterVersion) -> Result<()> {
-        if let Some(old) = self.live_executors().find(|executor| executor.cluster_versions().max < to) {
+        if let Some(old) = self.live_executors().find(|executor| executor.release.cluster_versions.max < to) {
             return Err(Error::conflict(format!(
                 "cannot raise the cluster version to {to}: executor {} at {} supports versions {}; upgrade or stop it",
-                old.id,
-                old.url,
-                old.cluster_versions()
+                old.id, old.url, old.release.cluster_versions
             )));
         }
         Ok(())

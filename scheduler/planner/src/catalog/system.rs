@@ -136,7 +136,7 @@ fn executors(state: &ClusterState) -> Columns {
         ("executor_id", texts(&all, |e| &e.id.0)),
         ("url", texts(&all, |e| &e.url)),
         ("state", texts(&all, |e| standing(e))),
-        ("version", texts(&all, |e| e.release())),
+        ("version", texts(&all, |e| &e.release.number)),
         ("partitions", numbers(&all, |e| held(&e.id, &|_| 1))),
         ("loaded", numbers(&all, |e| e.loaded.len() as u64)),
         ("rows", numbers(&all, |e| held(&e.id, &|p| p.rows))),

@@ -3,8 +3,7 @@ use std::collections::BTreeSet;
 
 use ancho_core::{
     compute::workload::Workload,
-    compute_group,
-    release::{ClusterVersion, Release},
+    release::{ClusterVersion, ExecutorRelease},
 };
 use datafusion::prelude::SessionConfig;
 
@@ -15,13 +14,13 @@ fn with_group() -> Arc<ClusterState> {
     let mut state = ClusterState::default();
     apply(&mut state, Command::RaiseClusterVersion { to: ClusterVersion::V4 });
     for name in ["m1", "m2", "m3", "e1", "e2"] {
-        let release = if name.starts_with('m') { compute_group::tag("0.3.0", "bi") } else { "0.3.0".to_owned() };
+        let group = name.starts_with('m').then(|| "bi".to_owned());
         let command = Command::RegisterExecutor {
             zone: String::new(),
             executor: ExecutorId(name.to_owned()),
             incarnation: "1".into(),
             url: format!("http://{name}:1"),
-            version: Release::current().cluster_versions.tag(&release),
+            version: ExecutorRelease { group, ..ExecutorRelease::current() },
             plan_key: plan_key(),
             streams: 32,
         };

@@ -1,7 +1,7 @@
 //! What goes to an executor, and into the log, when something changes.
 use ancho_core::{
     ids::{RequestId, WriteId},
-    release::Release,
+    release::ExecutorRelease,
 };
 
 use super::*;
@@ -18,7 +18,7 @@ fn hello(version: String) -> v1::Hello {
 }
 
 fn current() -> v1::Hello {
-    hello(Release::BUILT.cluster_versions.tag("0.2.0"))
+    hello(ExecutorRelease::current().to_string())
 }
 
 fn sent(feed: &mut Feed, cluster: &Cluster) -> Vec<v1::AssignmentChanges> {

@@ -8,7 +8,7 @@ use ancho_core::{
     durability::REPLICAS,
     error::{Error, Result},
     ids::{ExecutorId, RequestId, TableId, WriteId},
-    release::Release,
+    release::{ExecutorRelease, Release},
 };
 use ancho_proto::v1::{self, session_down::Body as Down, session_up::Body as Up};
 use prost::Message;
@@ -266,7 +266,7 @@ pub(super) fn hello(number: usize) -> v1::Hello {
         executor_id: Uuid::from_u128((number as u128 + 1) << 96).to_string(),
         incarnation: INCARNATION.into(),
         url: format!("http://executor-{number}:50061"),
-        version: Release::BUILT.cluster_versions.tag(env!("CARGO_PKG_VERSION")),
+        version: ExecutorRelease::current().to_string(),
         ..Default::default()
     }
 }

@@ -197,7 +197,7 @@ impl ClusterState {
             id: id.clone(),
             incarnation: String::new(),
             url: url.clone(),
-            version: String::new(),
+            release: Default::default(),
             plan_key: String::new(),
             streams: 1,
             zone: String::new(),

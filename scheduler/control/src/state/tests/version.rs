@@ -59,7 +59,7 @@ fn a_member_of_a_compute_group_needs_version_4_and_owns_nothing() {
     cluster.ok(register("m", member));
     cluster.ok(register("a", "0.3.0+cluster.1-4"));
     let known = &cluster.0.executors[&id("m")];
-    assert_eq!((known.release(), known.group(), known.may_take()), ("0.3.0", Some("bi"), false));
+    assert_eq!((known.release.number.as_str(), known.group(), known.may_take()), ("0.3.0", Some("bi"), false));
     cluster.create(crate::state::testing::new_table("t", 2, &["m", "a"]));
     assert_eq!([id("m"), id("a")].map(|id| cluster.0.owned_by(&id).count()), [0, 1]);
     assert_eq!(cluster.refused(register("a", member)).kind, ErrorKind::Conflict);
