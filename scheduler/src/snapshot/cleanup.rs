@@ -186,7 +186,7 @@ mod tests {
             bytes: 4,
             partitions: vec![partition],
         };
-        let bytes = set.encode().unwrap();
+        let bytes = set.encode(&set.partition_spec).unwrap();
         let object = StoredObject::of(names::set(FOLDER, id), &bytes);
         store.write(&object.key, Bytes::from(bytes)).await.unwrap();
         head.publish(HeadEntry {

@@ -254,7 +254,7 @@ impl Publisher {
         let Parts { table, partitions, mut uploaded_bytes } = Box::pin(uploaded).await?;
         let cluster_id = self.node.state().cluster_id.clone();
         let set = set_of(snapshot_id, &cluster_id, &table, partitions, lease.epoch());
-        let bytes = Bytes::from(set.encode_with_layout(&table.partition_spec)?);
+        let bytes = Bytes::from(set.encode(&table.partition_spec)?);
         let object = StoredObject::of(names::set(folder, snapshot_id), &bytes);
         uploaded_bytes += object.bytes;
         store.write(&object.key, bytes).await?;

@@ -16,7 +16,7 @@ use super::{
     stored::{self, ON_SCHEMA_CHANGE, QUEUE_URL, READY_STATE, REFRESH_SQL, THREAD_POOL},
 };
 use crate::{
-    runtime::{error::Error, release::ClusterVersion},
+    runtime::error::Error,
     table::{
         fields::{Fields, KeyPath, Problems, scalar},
         source::{SourceSpec, remote::RemoteKind},
@@ -131,41 +131,6 @@ impl DatasetSpec {
         let mut spec = self.clone();
         stored::set(&mut spec.acceleration.params, REFRESH_SQL, sql);
         Ok(spec)
-    }
-
-    /// The oldest cluster version at which every scheduler understands it.
-    #[must_use]
-    pub fn since(&self) -> ClusterVersion {
-        let of_remote = self.source.remote().map(|remote| remote.since(&self.acceleration.refresh_mode));
-        let of_source = self.source.since().max(of_remote.unwrap_or(ClusterVersion::V1));
-        if self.refresh_method() != super::query::RefreshMethod::Auto {
-            return of_source.max(ClusterVersion::V4);
-        }
-        if self.acceleration.params.contains_key(crate::table::table_options::REORDER) {
-            return of_source.max(ClusterVersion::V4);
-        }
-        if self.acceleration.params.contains_key(crate::table::table_options::SPREAD)
-            || self.has_stream_limits()
-            || !matches!(names::split(&self.name).0, names::PUBLIC | "pinned")
-            || self.catalog().is_some()
-        {
-            return of_source.max(ClusterVersion::V3);
-        }
-        if self.is_new_style() { of_source.max(ClusterVersion::V2) } else { of_source }
-    }
-
-    /// Makes the definition one that a cluster of this version can store, where that only loses a setting that release
-    /// 0.1.0 accepted and did not store. Returns a warning if it does.
-    pub fn fit_to(&mut self, version: ClusterVersion) -> Option<String> {
-        if version >= ClusterVersion::V2 || self.is_new_style() || !self.refresh().sync_columns {
-            return None;
-        }
-        stored::set(&mut self.acceleration.params, ON_SCHEMA_CHANGE, None);
-        Some(format!(
-            "dataset {}: `on_schema_change: {SYNC_ALL_COLUMNS}` has no effect on refreshes at cluster version 1; apply \
-             the dataset again after the upgrade is finalized",
-            self.name
-        ))
     }
 
     /// Whether it has a remote source, or a setting that release 0.1.0 refused.

@@ -246,7 +246,6 @@ fn the_options_of_a_cold_tier_need_its_location() {
     let (tiered, warnings) = read(&spec(&format!("{LAKE}, cayenne_datalake_s3_unsigned_payload: false")));
     assert!(warnings.is_empty(), "{warnings:?}");
     assert_eq!(tiered.table_params()["cayenne_datalake_s3_unsigned_payload"], "false");
-    assert_eq!(tiered.since(), crate::runtime::release::ClusterVersion::V2);
 
     refused_at(&spec("cayenne_file_path: 's3://lake/data'"), &path("cayenne_file_path"));
     refused_at(&spec(&format!("{LAKE}, cayenne_datalake_gc_interval_ms: 0")), &path("cayenne_datalake_gc_interval_ms"));

@@ -183,10 +183,6 @@ impl DatasetSpec {
         u64::from(stated.unwrap_or(DEFAULT_MAX_LOG_MB)) << 20
     }
 
-    pub(super) fn has_stream_limits(&self) -> bool {
-        [stored::MAX_LAG, stored::MAX_LOG_MB].iter().any(|key| stored::get(&self.acceleration.params, key).is_some())
-    }
-
     /// `refresh_sql` as written.
     #[must_use]
     pub fn refresh_sql(&self) -> Option<&str> {

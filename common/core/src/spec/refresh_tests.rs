@@ -4,10 +4,7 @@ use std::time::Duration;
 use arrow::datatypes::{DataType, Field, Schema};
 
 use super::*;
-use crate::{
-    runtime::release::ClusterVersion,
-    table::source::{Format, SourceSpec, remote::RemoteKind},
-};
+use crate::table::source::{Format, SourceSpec, remote::RemoteKind};
 
 const FILE: &str = "file:///d/t.parquet";
 
@@ -84,7 +81,7 @@ fn filters_and_time_columns_are_read_and_are_no_table_options() {
 }
 
 #[test]
-fn a_definition_of_the_first_release_is_unchanged_and_new_keys_need_version_2() {
+fn a_definition_of_the_first_release_is_unchanged() {
     let old = quiet(
         "time_column: at, ready_state: on_load, on_schema_change: block",
         "refresh_mode: append, retention_check_enabled: true, retention_period: 1m, retention_check_interval: 2s",
@@ -97,27 +94,12 @@ fn a_definition_of_the_first_release_is_unchanged_and_new_keys_need_version_2() 
             r#"{"period":{"secs":60,"nanos":0},"check_interval":{"secs":2,"nanos":0}},"params":{}}}"#
         )
     );
-    assert_eq!(old.since(), ClusterVersion::V1);
-    for (dataset, acceleration) in [
-        ("time_column: at", ""),
-        ("ready_state: on_registration", ""),
-        ("", "refresh_check_interval: 1m"),
-        ("", "refresh_mode: disabled"),
-        ("", "enabled: false"),
-        ("", "snapshots: enabled, snapshots_creation_policy: always"),
-    ] {
-        assert_eq!(quiet(dataset, acceleration).since(), ClusterVersion::V2, "{dataset}{acceleration}");
-    }
 }
 
 #[test]
-fn sync_all_columns_is_stored_from_version_2_on_and_warned_of_before() {
-    let mut spec = quiet("on_schema_change: sync_all_columns", "");
-    assert_eq!((spec.fit_to(ClusterVersion::V2), spec.since()), (None, ClusterVersion::V1));
+fn sync_all_columns_is_stored() {
+    let spec = quiet("on_schema_change: sync_all_columns", "");
     assert!(DatasetSpec::from_definition(&spec.definition()).unwrap().refresh().sync_columns);
-    assert!(spec.fit_to(ClusterVersion::V1).unwrap().contains("has no effect on refreshes"));
-    assert_eq!(spec.definition(), quiet("", "").definition());
-    assert_eq!(spec.fit_to(ClusterVersion::V1), None);
 }
 
 #[test]
@@ -183,7 +165,7 @@ fn remote_sources_have_their_modes() {
     ] {
         let (spec, _) = read(&yaml(from, "", ""));
         assert_eq!((spec.source.remote().unwrap().kind, spec.acceleration.refresh_mode.as_str()), (kind, default));
-        assert_eq!((spec.source.from.to_string().as_str(), spec.since()), (from, ClusterVersion::V2));
+        assert_eq!(spec.source.from.to_string(), from);
         assert_eq!(spec.is_streamed(), default == "changes");
         let problem = refusal(&yaml(from, "", &format!("refresh_mode: {refused}")));
         assert!(problem.contains(&format!("does not support `{refused}`")), "{problem}");

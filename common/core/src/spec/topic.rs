@@ -74,7 +74,7 @@ impl DatasetSpec {
 
 #[cfg(test)]
 mod tests {
-    use crate::{runtime::release::ClusterVersion, spec::ClusterSpec};
+    use crate::spec::ClusterSpec;
 
     #[test]
     fn wrong_settings_are_named() {
@@ -83,7 +83,7 @@ mod tests {
             ClusterSpec::parse(&format!("datasets: [{{name: t, from: 'kafka:t', params: {params}, {rest}}}]"))
         };
         let spec = parse("kafka_start: '2027-01-31T12:00:00Z'", "").unwrap().datasets.remove(0);
-        assert!(spec.appends() && spec.follows_topic() && spec.since() == ClusterVersion::V4);
+        assert!(spec.appends() && spec.follows_topic());
         for (params, rest, cause) in [
             ("kafka_start: yesterday", "", "earliest"),
             ("kafka_metadata_columns: 'key,value'", "", "headers"),

@@ -1,7 +1,7 @@
 //! Datasets of another cluster, through Flight SQL.
 use std::time::Duration;
 
-use ancho_core::{release::ClusterVersion, source::SourceSpec, spec::ClusterSpec};
+use ancho_core::{source::SourceSpec, spec::ClusterSpec};
 use ancho_integration::{
     Client, client::sorted_rows, cluster::in_process::ClusterBuilder, run, turns, wait::wait_until,
 };
@@ -36,7 +36,7 @@ async fn refused(client: &Client, from: &str, params: &str, reason: &str) -> Res
 }
 
 #[test]
-fn declarations_of_services_are_checked_and_need_version_3() {
+fn declarations_of_services_are_checked() {
     let (flight, rest) =
         ("flightsql_endpoint: 'grpc://127.0.0.1:1'", "iceberg:http://127.0.0.1:1/v1/namespaces/n/tables/t");
     for (from, params, problem) in [
@@ -57,7 +57,7 @@ fn declarations_of_services_are_checked_and_need_version_3() {
         ("s3://b/t/", "s3_auth: public, file_format: snapshot", Some("snapshots")),
     ] {
         match (ClusterSpec::parse(&spec("t", from, params, "acceleration: {enabled: true}")), problem) {
-            (Ok(spec), None) => assert_eq!(spec.datasets[0].since(), ClusterVersion::V3, "{from}"),
+            (Ok(_), None) => {}
             (Err(problems), Some(words)) if problems.iter().any(|problem| problem.message.contains(words)) => {}
             (other, _) => panic!("{from} with {params}: {other:?}"),
         }
@@ -72,7 +72,7 @@ fn stored_sources_equal_their_declarations() -> Result<()> {
         let declared =
             ClusterSpec::parse(&format!("datasets: [{}]", entry["declared"])).expect(line).datasets.remove(0);
         let stored: SourceSpec = serde_json::from_value(entry["stored"].take())?;
-        assert_eq!((stored.since(), stored), (ClusterVersion::V3, declared.source));
+        assert_eq!(stored, declared.source);
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The [node calls](crate::runtime::node_calls) that have primaries upload to journals, and their messages. From cluster version 4 on.
+//! The [node calls](crate::runtime::node_calls) that have primaries upload to journals, and their messages.
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! A pack: the manifests and small data files of several partitions in one object. From cluster version 4 on. Pure.
+//! A pack: the manifests and small data files of several partitions in one object. Pure.
 //!
 //! ```text
 //!   v1/packs/<cluster>/<table>/<first partition>_<id>.pack

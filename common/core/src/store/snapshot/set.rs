@@ -133,7 +133,7 @@ pub struct SetPartition {
     pub files: Vec<Uuid>,
 }
 
-/// A set with the field of cluster version 4. Older mirrors skip it, whereas they would reject it in `partition_spec`.
+/// A set as it is stored. Older mirrors skip the layout, whereas they would reject it in `partition_spec`.
 #[derive(Serialize)]
 struct SetWithLayout<'a> {
     #[serde(flatten)]
@@ -195,22 +195,14 @@ impl SnapshotSet {
         Ok(fits.then_some(spec))
     }
 
-    /// As [`encode`](Self::encode), with the table's `layout` if that is automatic.
-    ///
-    /// # Errors
-    /// As [`encode`](Self::encode).
-    pub fn encode_with_layout(&self, layout: &PartitionSpec) -> Result<Vec<u8>> {
-        let automatic_layout = layout.auto_layout().and_then(|_| layout.expressions.first().cloned());
-        serde_json::to_vec(&SetWithLayout { set: self, automatic_layout })
-            .map_err(|e| Error::internal(format!("writing the set of a snapshot: {e}")))
-    }
-
-    /// As bytes.
+    /// As bytes, with the table's `layout` if that is automatic.
     ///
     /// # Errors
     /// Never with a set; the library's signature allows it.
-    pub fn encode(&self) -> Result<Vec<u8>> {
-        serde_json::to_vec(self).map_err(|e| Error::internal(format!("writing the set of a snapshot: {e}")))
+    pub fn encode(&self, layout: &PartitionSpec) -> Result<Vec<u8>> {
+        let automatic_layout = layout.auto_layout().and_then(|_| layout.expressions.first().cloned());
+        serde_json::to_vec(&SetWithLayout { set: self, automatic_layout })
+            .map_err(|e| Error::internal(format!("writing the set of a snapshot: {e}")))
     }
 }
 
@@ -225,11 +217,10 @@ mod tests {
         let layout = set.layout(stored).unwrap().unwrap();
         assert_eq!(layout.expressions, [r#"auto_bucket(16, "k")"#]);
         assert!(set.partition_spec.expressions.is_empty());
-        assert_eq!(set.encode_with_layout(&layout).unwrap(), stored);
+        assert_eq!(set.encode(&layout).unwrap(), stored);
 
-        let older = set.encode().unwrap();
+        let older = set.encode(&set.partition_spec).unwrap();
         assert_eq!(set.layout(&older).unwrap(), None);
-        assert_eq!(set.encode_with_layout(&set.partition_spec).unwrap(), older);
         let newer = String::from_utf8_lossy(stored).replace("auto_bucket", "auto_range");
         assert_eq!(set.layout(newer.as_bytes()).unwrap(), None);
     }
@@ -266,9 +257,9 @@ mod tests {
             bytes: 7,
             partitions: vec![partition],
         };
-        assert_eq!(SnapshotSet::decode(&set.encode().unwrap()).unwrap(), set);
+        assert_eq!(SnapshotSet::decode(&set.encode(&set.partition_spec).unwrap()).unwrap(), set);
         set.rows = 6;
-        assert!(SnapshotSet::decode(&set.encode().unwrap()).is_err());
+        assert!(SnapshotSet::decode(&set.encode(&set.partition_spec).unwrap()).is_err());
         let object = StoredObject::of("k".to_owned(), b"abc");
         assert!(object.check(b"abc").is_ok() && object.check(b"abd").is_err() && object.check(b"ab").is_err());
     }

@@ -1,4 +1,4 @@
-//! The first field of a stored head, from cluster version 4 on: the same head with only its current snapshot. A mirror reads
+//! The first field of a stored head: the same head with only its current snapshot. A mirror reads
 //! just this, however long the list is. It is no object of its own, so that one conditional write changes both. Pure.
 use serde::Serialize;
 

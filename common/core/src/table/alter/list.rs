@@ -1,11 +1,10 @@
-//! The changes of cluster version 4: a list of changes that is one version, and a column that is declared anew.
+//! A list of changes that is one version, and a column that is declared anew.
 //!
 //! [`ColumnChange`] is released and takes no variant, so both are a `Widen` whose field has a mark in its metadata. The field
 //! of a list has no name, and is a struct with one field for each part.
 use arrow::datatypes::{DataType, Field, Fields};
 
 use super::ColumnChange;
-use crate::{runtime::release::ClusterVersion, values::storable::INTERVAL};
 
 /// The key of the mark. Schemas never have it, and neither does a part that adds a column.
 const KIND: &str = "ancho.change";
@@ -72,16 +71,6 @@ impl ColumnChange {
         (kind_of(column) == Some(REDECLARE)).then(|| unmarked(column))
     }
 
-    /// The oldest cluster version whose owners can make it.
-    #[must_use]
-    pub fn since(&self) -> ClusterVersion {
-        match self {
-            Self::Widen { column } if kind_of(column).is_some() => ClusterVersion::V4,
-            Self::Add { column } if *column.data_type() == INTERVAL => ClusterVersion::V3,
-            _ => ClusterVersion::V1,
-        }
-    }
-
     fn listed(&self) -> Option<&Fields> {
         let Self::Widen { column } = self else { return None };
         match column.data_type() {
@@ -140,7 +129,7 @@ mod tests {
         let before = Schema::new(vec![column("a", DataType::Utf8), Field::new("b", DataType::Int8, false)]);
         let list = ColumnChange::list(parts());
         let after = Schema::new(vec![column("c", DataType::Int8), column("a", DataType::Int64)]);
-        assert_eq!((&*list.apply(&before).unwrap(), list.since()), (&after, ClusterVersion::V4));
+        assert_eq!(*list.apply(&before).unwrap(), after);
         assert_eq!(ColumnChange::list(vec![list.clone()]), list);
         assert_eq!(ColumnChange::list(parts()[..1].to_vec()), parts()[0]);
         assert!(ColumnChange::redeclare(Field::new("c", DataType::Int8, false)).apply(&after).is_err());

@@ -4,7 +4,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::Compression;
-use crate::runtime::release::ClusterVersion;
 
 /// A value of `file_format`: JSON whose rows are features.
 pub(super) const GEOJSON: &str = "geojson";
@@ -39,14 +38,6 @@ impl Format {
             "jsonl" | "json" | "ndjson" | GEOJSON => Some(Self::Jsonl),
             "vortex" => Some(Self::Vortex),
             _ => None,
-        }
-    }
-
-    /// The oldest cluster version that can store it.
-    pub(super) fn since(self) -> ClusterVersion {
-        match self {
-            Self::Parquet | Self::Csv => ClusterVersion::V1,
-            Self::Jsonl | Self::Vortex => ClusterVersion::V2,
         }
     }
 }

@@ -15,7 +15,6 @@ mod s3;
 pub mod secret;
 #[cfg(test)]
 mod tests;
-mod version;
 
 use serde::{Deserialize, Serialize};
 use serde_norway::{Mapping, Value};

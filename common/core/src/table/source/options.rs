@@ -132,13 +132,6 @@ impl ReadOptions {
         self.newer(GEOJSON) > 0
     }
 
-    /// Whether an option says where or what the rows of JSON are.
-    pub(super) fn shapes_json(&self) -> bool {
-        self.is_geojson()
-            || [JSON_PATH, JSON_COLUMN].iter().any(|key| self.newer_text(key).is_some())
-            || (self.format == Format::Jsonl && !self.csv.has_header)
-    }
-
     /// The text is a workbook's sheet, whose rows count as one line each, whatever line breaks their cells have.
     #[must_use]
     pub fn is_sheet(&self) -> bool {
@@ -166,10 +159,6 @@ impl ReadOptions {
     #[must_use]
     pub fn declared_types(&self) -> Vec<(String, String)> {
         self.column_types.iter().filter(|(name, _)| !name.is_empty()).cloned().collect()
-    }
-
-    pub(super) fn has_newer(&self) -> bool {
-        self.column_types.iter().any(|(name, _)| name.is_empty())
     }
 
     pub(super) fn set_newer(&mut self, key: &str, value: usize) {

@@ -610,13 +610,6 @@ pub fn is_of_snapshots(name: &str) -> bool {
     name.starts_with("snapshots")
 }
 
-/// Whether an option of encoding, vacuuming, aggregates or the cold tier is set that release 0.1.0 does not know.
-#[must_use]
-pub fn has_new_tuning(params: &BTreeMap<String, String>) -> bool {
-    [DELTA_ENCODING, AUTO_VACUUM, VACUUM_PAGES, MAINTAINED_AGGREGATES].iter().any(|name| params.contains_key(*name))
-        || params.keys().any(|name| cold::is_of_cold_tier(name))
-}
-
 fn parse_column(text: &str) -> Result<String, String> {
     if text.trim().is_empty() { Err("write the name of a column".to_owned()) } else { Ok(text.to_owned()) }
 }

@@ -2,7 +2,6 @@
 use bytes::Bytes;
 
 use super::{Declaration, Problem, Remote, schema_registry};
-use crate::runtime::release::ClusterVersion;
 
 /// The schema of Avro events that do not name theirs.
 pub const AVRO_SCHEMA: &str = "cdc_avro_schema";
@@ -13,7 +12,6 @@ pub(super) const DECLARATION: Declaration = Declaration {
     modes: &["changes"],
     is_database: false,
     problems,
-    since: |_, _| ClusterVersion::V3,
     is_ignored: |_| false,
     local_paths: schema_registry::local_paths,
 };

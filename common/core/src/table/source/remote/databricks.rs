@@ -6,10 +6,7 @@ use super::{
     rules::{self, Rule},
 };
 use crate::{
-    runtime::{
-        error::{Error, Result},
-        release::ClusterVersion,
-    },
+    runtime::error::{Error, Result},
     table::source::secret::lookup,
 };
 
@@ -23,7 +20,6 @@ pub(super) const DECLARATION: Declaration = Declaration {
     modes: &["full", "append", "disabled"],
     is_database: true,
     problems,
-    since: |_, _| ClusterVersion::V3,
     is_ignored,
     local_paths: lake::credential_files,
 };

@@ -20,11 +20,7 @@ const SCOPE: &str = "kafka_sasl_oauthbearer_scope";
 const EXTENSIONS: &str = "kafka_sasl_oauthbearer_extensions";
 pub const RENAMED_COLUMNS: &str = "debezium_renamed_columns";
 
-/// Those that need cluster version 3.
-const NEWER_PARAMS: [&str; 8] =
-    [CERTIFICATE, KEY, TOKEN_URL, CLIENT_ID, CLIENT_SECRET, SCOPE, EXTENSIONS, RENAMED_COLUMNS];
-
-const PARAMS: [&str; 11] = [
+const PARAMS: [&str; 19] = [
     SERVERS,
     "kafka_security_protocol",
     MECHANISM,
@@ -36,6 +32,14 @@ const PARAMS: [&str; 11] = [
     "debezium_transport",
     FORMAT,
     "debezium_transaction_topic",
+    CERTIFICATE,
+    KEY,
+    TOKEN_URL,
+    CLIENT_ID,
+    CLIENT_SECRET,
+    SCOPE,
+    EXTENSIONS,
+    RENAMED_COLUMNS,
 ];
 
 /// How a client authenticates.
@@ -165,7 +169,7 @@ impl KafkaOptions {
             SCOPE => self.oauth.scope = Some(value.to_owned()),
             EXTENSIONS => self.oauth.extensions = pairs(value)?,
             RENAMED_COLUMNS => self.renamed_columns = pairs(value)?,
-            _ => return Err(format!("unknown key; expected {}, {}", PARAMS.join(", "), NEWER_PARAMS.join(", "))),
+            _ => return Err(format!("unknown key; expected {}", PARAMS.join(", "))),
         }
         Ok(())
     }
@@ -198,7 +202,7 @@ fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
 }
 
 fn is_known(key: &str) -> bool {
-    PARAMS.contains(&key) || NEWER_PARAMS.contains(&key)
+    PARAMS.contains(&key)
 }
 
 /// Whether `key` says how to reach the brokers, which `kafka:` says in the same way.
@@ -208,10 +212,6 @@ pub(super) fn is_connection_key(key: &str) -> bool {
 
 fn is_registry_key(remote: &Remote, key: &str) -> bool {
     schema_registry::is_key(remote.kind, key)
-}
-
-pub(super) fn needs_version_3(remote: &Remote) -> bool {
-    remote.params.keys().any(|key| NEWER_PARAMS.contains(&key.as_str()) || is_registry_key(remote, key))
 }
 
 pub(super) fn local_paths(remote: &Remote) -> Result<Vec<String>> {

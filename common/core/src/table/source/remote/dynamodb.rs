@@ -8,7 +8,7 @@ use super::{
     rules::{self, Rule},
 };
 use crate::{
-    runtime::{error::Result, release::ClusterVersion},
+    runtime::error::Result,
     table::source::{S3Options, Secret},
 };
 
@@ -22,7 +22,6 @@ pub(super) const DECLARATION: Declaration = Declaration {
     modes: &["full", "append", "changes", "disabled"],
     is_database: true,
     problems,
-    since: |_, _| ClusterVersion::V3,
     is_ignored,
     local_paths: |_| Ok(Vec::new()),
 };

@@ -8,10 +8,7 @@ use super::{
     rules::{self, Rule},
 };
 use crate::{
-    runtime::{
-        error::{Error, Result},
-        release::ClusterVersion,
-    },
+    runtime::error::{Error, Result},
     table::source::secret::lookup,
 };
 
@@ -26,7 +23,6 @@ pub(super) const DECLARATION: Declaration = Declaration {
     modes: &["full", "append", "disabled"],
     is_database: true,
     problems,
-    since: |_, _| ClusterVersion::V3,
     is_ignored: |_| false,
     local_paths: |remote| root_certificate(remote).map(Vec::from_iter),
 };

@@ -5,10 +5,7 @@ use chrono::DateTime;
 
 use super::{Declaration, Problem, Remote, debezium, messages, rules, schema_registry};
 use crate::{
-    runtime::{
-        error::{Error, Result},
-        release::ClusterVersion,
-    },
+    runtime::error::{Error, Result},
     table::source::Secret,
 };
 
@@ -29,7 +26,6 @@ pub(super) const DECLARATION: Declaration = Declaration {
     modes: &["append"],
     is_database: true,
     problems,
-    since: |_, _| ClusterVersion::V4,
     is_ignored: debezium::is_ignored,
     local_paths: debezium::local_paths,
 };

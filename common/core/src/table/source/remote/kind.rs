@@ -2,11 +2,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Declaration, cdc, databricks, debezium, dynamodb, flight_sql,
-    http::{self, pagination::Pagination},
-    kafka, lake, localpod, mongodb, mysql, postgres,
+    Declaration, cdc, databricks, debezium, dynamodb, flight_sql, http, kafka, lake, localpod, mongodb, mysql, postgres,
 };
-use crate::{runtime::release::ClusterVersion, table::source::Secret};
+use crate::table::source::Secret;
 
 pub(crate) const SUPPORTED: &str = "use file://, s3://, gs://, abfss://, http(s)://, postgres:, mysql:, mongodb:, dynamodb:, flightsql:, \
     kafka:, debezium:, cdc:, localpod:, databricks:, delta_lake: or iceberg:";
@@ -64,9 +62,6 @@ impl RemoteKind {
                 modes: &["full", "append", "changes", "disabled"],
                 is_database: true,
                 problems: postgres::problems,
-                since: |remote, _| {
-                    v3_if(postgres::trims_char(remote) == Some(true) || postgres::EVENT_TRIGGERS.get(remote).is_some())
-                },
                 is_ignored: postgres::is_ignored,
                 local_paths: |remote| Ok(Vec::from_iter(postgres::ConnectOptions::resolve(remote)?.root_certificate)),
             },
@@ -74,7 +69,6 @@ impl RemoteKind {
                 modes: &["full", "append", "changes", "disabled"],
                 is_database: true,
                 problems: mysql::problems,
-                since: |remote, mode| v3_if(mysql::needs_version_3(remote, mode)),
                 is_ignored: mysql::is_ignored,
                 local_paths: |remote| Ok(Vec::from_iter(mysql::ConnectOptions::resolve(remote)?.root_certificate)),
             },
@@ -82,7 +76,6 @@ impl RemoteKind {
                 modes: &["changes"],
                 is_database: true,
                 problems: debezium::problems,
-                since: |remote, _| v3_if(debezium::needs_version_3(remote)),
                 is_ignored: debezium::is_ignored,
                 local_paths: debezium::local_paths,
             },
@@ -90,7 +83,6 @@ impl RemoteKind {
                 modes: &["full", "append", "disabled"],
                 is_database: false,
                 problems: lake::problems,
-                since: |remote, _| v3_if(lake::needs_version_3(remote)),
                 is_ignored: |_| false,
                 local_paths: lake::local_paths,
             },
@@ -98,10 +90,6 @@ impl RemoteKind {
                 modes: &["full", "caching", "disabled"],
                 is_database: false,
                 problems: http::problems,
-                since: |remote, _| match http::Options::of(remote) {
-                    Ok(options) if options.json_path.is_some() => ClusterVersion::V4,
-                    options => v3_if(options.is_ok_and(|options| options.pagination != Pagination::Unstated)),
-                },
                 is_ignored: |_| false,
                 local_paths: |remote| http::Options::of(remote)?.root_certificate.iter().map(Secret::resolve).collect(),
             },
@@ -119,9 +107,4 @@ impl RemoteKind {
     pub fn is_database(self) -> bool {
         self.declaration().is_database
     }
-}
-
-/// The version of a source that version 2 introduced.
-pub(super) fn v3_if(has_newer_option: bool) -> ClusterVersion {
-    if has_newer_option { ClusterVersion::V3 } else { ClusterVersion::V2 }
 }

@@ -11,7 +11,7 @@ pub use self::catalog::signing;
 pub use self::{catalog::Catalog, checks::problems};
 use self::{
     catalog::aws_host,
-    settings::{NEWER_SETTINGS, Scope, as_written, is, param, setting, store_params},
+    settings::{Scope, as_written, param, setting, store_params},
 };
 use super::Remote;
 use crate::{
@@ -32,10 +32,6 @@ pub fn resolved(remote: &Remote, name: &str) -> Result<Option<String>> {
 
 pub(super) fn timeout(remote: &Remote) -> Duration {
     param(remote, "client_timeout").and_then(|value| duration::parse(&as_written(&value))).unwrap_or(DEFAULT_TIMEOUT)
-}
-
-pub(super) fn needs_version_3(remote: &Remote) -> bool {
-    is(remote, "s3_auth", "public") || NEWER_SETTINGS.iter().any(|name| param(remote, name).is_some())
 }
 
 /// Whether a parameter says how to authenticate to a store.

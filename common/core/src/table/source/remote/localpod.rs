@@ -1,12 +1,10 @@
 //! The declaration of a `localpod:` source: a table, dataset or view of the same cluster.
 use super::{Declaration, Problem, Remote};
-use crate::runtime::release::ClusterVersion;
 
 pub(super) const DECLARATION: Declaration = Declaration {
     modes: &["full", "append"],
     is_database: false,
     problems,
-    since: |_, _| ClusterVersion::V3,
     is_ignored: |_| false,
     local_paths: |_| Ok(Vec::new()),
 };

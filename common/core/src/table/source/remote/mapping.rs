@@ -1,7 +1,7 @@
 //! The parameters that say how the types and values of a remote source map to columns.
 //!
 //! A connector sees only its [`Remote`], so `columns` and `unsupported_type_action` are recorded in `params` too, under
-//! keys that a spec cannot write. All of them need cluster version 3.
+//! keys that a spec cannot write.
 use arrow::datatypes::{DataType, Field};
 
 use super::{Problem, Remote};
@@ -65,10 +65,6 @@ impl Remote {
 fn is_shared(key: &str) -> bool {
     [VALUE_ACTION, TYPE_ACTION].contains(&key)
         || [WRITTEN_TYPE, COLUMN_TYPE, TEXT_TYPE, WIDE_COLUMN].iter().any(|prefix| key.starts_with(prefix))
-}
-
-pub(super) fn is_used(remote: &Remote) -> bool {
-    has_native_types(remote) || remote.params.keys().any(|key| is_shared(key))
 }
 
 /// What is wrong with the shared parameters that a spec has written.

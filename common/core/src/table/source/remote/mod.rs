@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 pub use self::kind::RemoteKind;
 pub(crate) use self::kind::SUPPORTED;
 use super::Secret;
-use crate::runtime::{error::Result, release::ClusterVersion};
+use crate::runtime::error::Result;
 
 /// What is known of a kind of source without its connector, which a build may lack.
 pub(crate) struct Declaration {
@@ -31,8 +31,6 @@ pub(crate) struct Declaration {
     /// Whether `from` names a table or topic, instead of a URL.
     is_database: bool,
     problems: fn(&Remote) -> Vec<Problem>,
-    /// The oldest cluster version that can store the source, with its parameters and in the given refresh mode.
-    since: fn(&Remote, &str) -> ClusterVersion,
     /// Whether a key of `params` has no effect.
     pub(super) is_ignored: fn(&str) -> bool,
     /// The local files that using the source opens.
@@ -65,11 +63,6 @@ impl Remote {
             (RemoteKind::Http, _) | (_, None) => &self.from,
             (_, Some((_, target))) => target,
         }
-    }
-
-    /// The oldest cluster version that can store it with this refresh mode.
-    pub(crate) fn since(&self, refresh_mode: &str) -> ClusterVersion {
-        (self.kind.declaration().since)(self, refresh_mode).max(kind::v3_if(mapping::is_used(self)))
     }
 
     /// Checks `from` and `params` without resolving secrets or contacting the source.

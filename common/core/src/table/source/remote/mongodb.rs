@@ -3,10 +3,7 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode
 
 use super::{Declaration, Problem, Remote, rules};
 use crate::{
-    runtime::{
-        error::{Error, Result},
-        release::ClusterVersion,
-    },
+    runtime::error::{Error, Result},
     table::source::Secret,
 };
 
@@ -14,7 +11,6 @@ pub(super) const DECLARATION: Declaration = Declaration {
     modes: &["full", "append", "changes", "disabled"],
     is_database: true,
     problems,
-    since: |_, _| ClusterVersion::V3,
     is_ignored: |key| IGNORED.contains(&key),
     local_paths: |remote| Ok(Options::resolve(remote)?.files().map(str::to_owned).collect()),
 };

@@ -153,10 +153,6 @@ impl fmt::Debug for ConnectOptions {
     }
 }
 
-pub(super) fn needs_version_3(remote: &Remote, refresh_mode: &str) -> bool {
-    refresh_mode == "changes" || remote.params.keys().any(|key| tunes_replication(key))
-}
-
 fn tunes_replication(key: &str) -> bool {
     matches!(
         key.strip_prefix("mysql_replication_"),

@@ -16,7 +16,7 @@ use crate::{
 };
 
 const CONNECTION_STRING: &str = "pg_connection_string";
-pub(super) const EVENT_TRIGGERS: Switch = Switch { key: "pg_event_triggers", on: "enabled", off: "disabled" };
+const EVENT_TRIGGERS: Switch = Switch { key: "pg_event_triggers", on: "enabled", off: "disabled" };
 
 /// The keys of `params`, and the settings that they stand for.
 const PARAMS: [(&str, &str); 10] = [

@@ -6,10 +6,6 @@ use crate::table::source::{
     remote::{Remote, RemoteKind},
 };
 
-/// The settings of catalogs that need cluster version 3.
-pub(super) const NEWER_SETTINGS: [&str; 5] =
-    ["sigv4_enabled", "signing_region", "signing_name", "credential_vending", "warehouse"];
-
 /// What a parameter configures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
@@ -59,7 +55,9 @@ pub(super) fn setting(kind: RemoteKind, key: &str) -> Option<(Scope, String)> {
         ("client_timeout", _) => (Scope::Any, key),
         ("allow_http" | "aws_allow_http" | "s3_allow_http", _) => (Scope::Any, "allow_http"),
         ("token" | "oauth2_credential" | "oauth2_server_url" | "oauth2_scope", _) => (Scope::Catalog, key),
-        _ if NEWER_SETTINGS.contains(&key) => (Scope::Catalog, key),
+        ("sigv4_enabled" | "signing_region" | "signing_name" | "credential_vending" | "warehouse", _) => {
+            (Scope::Catalog, key)
+        }
         ("region", _) | (_, Some(("s3" | "aws", "region"))) => (Scope::S3, "s3_region"),
         (_, Some(("s3" | "aws", "endpoint"))) => (Scope::S3, "s3_endpoint"),
         (_, Some(("s3" | "aws", "key" | "access_key_id"))) => (Scope::S3, "s3_key"),
