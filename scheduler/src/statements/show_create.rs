@@ -98,7 +98,7 @@ fn materialized_definition(table: &Table) -> Result<String> {
         text += &format!(" WITH ({})", options.join(", "));
     }
     text += &format!(" AS\n{}", query.sql);
-    for (name, form) in &constraints.index_forms()? {
+    for (name, form) in &constraints.index_forms() {
         let kind = if constraints.named.contains_key(name) { "UNIQUE INDEX" } else { "INDEX" };
         text += &format!(";\nCREATE {kind} {} ON {} {}", identifier(name), qualified(&table.name), index_form(form));
     }
@@ -162,7 +162,7 @@ fn definition(state: &ClusterState, table: &Table, states_local: bool) -> Result
     }
     // These only name what the option `indexes` lists. A unique index also has its constraint among the elements.
     let constraints = table.constraints()?;
-    for (name, form) in &constraints.index_forms()? {
+    for (name, form) in &constraints.index_forms() {
         let is_computed =
             constraints.named.get(name).is_some_and(|own| matches!(own.kind(), ConstraintKind::UniqueKeys(_)));
         let kind = if is_computed { "UNIQUE INDEX" } else { "INDEX" };

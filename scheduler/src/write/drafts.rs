@@ -163,6 +163,7 @@ fn carry_rules(altered: &Table, names: &Names, stored: &mut Table) -> Result<()>
     let (mut constraints, mut generation) = (altered.constraints()?, altered.generation()?);
     constraints.defaults.clear();
     constraints.indexes.clear();
+    constraints.details = Default::default();
     for constraint in constraints.named.values_mut() {
         constraint.check = constraint.check.as_deref().map(|sql| text::with_names(sql, names)).transpose()?;
         rename(&mut constraint.columns);

@@ -19,6 +19,7 @@ use super::{
     apply::Applied,
     cluster::{ClusterState, Table},
     command::Outcome,
+    details::Details,
 };
 
 /// The parameter that holds them. It is not a table option, so no statement can set it.
@@ -34,15 +35,15 @@ const COMPUTED: &str = "__ancho_unique(";
 const MAX_BYTES: usize = 256 << 10;
 
 /// What a table declares beside its columns and its primary key.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Constraints {
-    /// Default expressions by column. One reserved entry holds further details of the table.
+    /// Default expressions by column.
     pub defaults: BTreeMap<String, String>,
     /// `CHECK` and `UNIQUE` constraints by name.
     pub named: BTreeMap<String, Constraint>,
     /// The columns of indexes by name.
     pub indexes: BTreeMap<String, Vec<String>>,
+    pub details: Details,
 }
 
 /// A `CHECK` or `UNIQUE` constraint.
@@ -196,9 +197,7 @@ impl ClusterState {
     /// The table of a schema that has an index of this name.
     #[must_use]
     pub fn table_of_index(&self, schema: &str, index: &str) -> Option<&Arc<Table>> {
-        let has_index = |table: &Table| {
-            table.constraints().and_then(|found| found.index_forms()).is_ok_and(|forms| forms.contains_key(index))
-        };
+        let has_index = |table: &Table| table.constraints().is_ok_and(|found| found.index_forms().contains_key(index));
         self.listed().find(|table| table.name.schema == schema && has_index(table))
     }
 
@@ -211,7 +210,7 @@ impl ClusterState {
                 table.name
             )));
         }
-        let (known, wanted) = (table.constraints()?.index_forms()?, constraints.index_forms()?);
+        let (known, wanted) = (table.constraints()?.index_forms(), constraints.index_forms());
         let mut new_names = wanted.keys().filter(|name| !known.contains_key(*name));
         if let Some(name) = new_names.find(|name| self.table_of_index(&table.name.schema, name).is_some()) {
             return Err(Error::already_exists(format!("index {name} already exists")));

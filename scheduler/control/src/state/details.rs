@@ -1,20 +1,12 @@
 //! What a table declares that changes no result: the forms of its indexes, PostgreSQL's tuning, and comments on indexes
 //! and constraints. It is kept so that the catalog gives a definition back as it was declared.
-//!
-//! [`Constraints`] is released and takes no field, so all of it is one reserved entry of the defaults. It therefore goes
-//! with every command, step and copy that carries constraints.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_core::{
-    alter::ColumnChange,
-    error::{Error, Result},
-};
+use ancho_core::alter::ColumnChange;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterState, ConstraintKind, Constraints, Table};
 
-/// The key among the defaults, which no column has as its name.
-pub(super) const ENTRY: &str = "__ancho_details";
 pub const BTREE: &str = "btree";
 /// The access methods of PostgreSQL's indexes, with their OIDs.
 pub const METHODS: [(&str, u32); 6] =
@@ -205,7 +197,17 @@ impl Details {
         self.included.retain(|own| own.is_primary != is_primary || own.key != key);
     }
 
-    fn rename_part(&mut self, from: &str, to: Option<&str>) {
+    /// Changes the tuning of a column, which has an entry only while it differs from the default.
+    pub fn tune_column(&mut self, column: &str, tune: impl FnOnce(&mut ColumnTuning)) {
+        let mut tuning = self.columns.remove(column).unwrap_or_default();
+        tune(&mut tuning);
+        if tuning != ColumnTuning::default() {
+            self.columns.insert(column.to_owned(), tuning);
+        }
+    }
+
+    /// Makes the details of an index or a constraint follow its new name, or without one its removal.
+    pub fn rename_part(&mut self, from: &str, to: Option<&str>) {
         rekey(&mut self.indexes, from, to);
         rekey(&mut self.index_comments, from, to);
         rekey(&mut self.constraint_comments, from, to);
@@ -219,92 +221,52 @@ impl Details {
 }
 
 impl Constraints {
-    /// # Errors
-    /// `Corrupt` if they cannot be read.
-    pub fn details(&self) -> Result<Details> {
-        let Some(json) = self.defaults.get(ENTRY) else { return Ok(Details::default()) };
-        serde_json::from_str(json).map_err(|e| Error::corrupt(format!("the details of a table cannot be read: {e}")))
-    }
-
-    /// # Errors
-    /// As [`Self::details`].
-    pub fn edit_details(&mut self, edit: impl FnOnce(&mut Details)) -> Result<()> {
-        let mut details = self.details()?;
-        edit(&mut details);
-        details.columns.retain(|_, tuning| *tuning != ColumnTuning::default());
-        self.defaults.remove(ENTRY);
-        if details != Details::default() {
-            let json = serde_json::to_string(&details).map_err(|e| Error::internal(e.to_string()))?;
-            self.defaults.insert(ENTRY.to_owned(), json);
-        }
-        Ok(())
-    }
-
-    /// Makes the details of an index or a constraint follow its new name, or without one its removal.
-    ///
-    /// # Errors
-    /// As [`Self::details`].
-    pub fn rename_part(&mut self, from: &str, to: Option<&str>) -> Result<()> {
-        self.edit_details(|details| details.rename_part(from, to))
-    }
-
     /// Makes the details follow a column that is renamed. Indexes go with a column that is dropped.
-    ///
-    /// # Errors
-    /// As [`Self::details`].
-    pub fn follow_column(&mut self, change: &ColumnChange) -> Result<()> {
+    pub fn follow_column(&mut self, change: &ColumnChange) {
         let (name, to) = match change {
             ColumnChange::Rename { name, to } => (name, Some(to)),
             ColumnChange::Drop { name } => (name, None),
-            ColumnChange::Add { .. } | ColumnChange::Widen { .. } => return Ok(()),
+            ColumnChange::Add { .. } | ColumnChange::Widen { .. } => return,
         };
-        let mut dropped = Vec::new();
-        self.edit_details(|details| {
-            rekey(&mut details.columns, name, to.map(String::as_str));
-            details.included.retain(|own| to.is_some() || !own.key.contains(name));
-            for own in &mut details.included {
+        let (details, mut dropped) = (&mut self.details, Vec::new());
+        rekey(&mut details.columns, name, to.map(String::as_str));
+        details.included.retain(|own| to.is_some() || !own.key.contains(name));
+        for own in &mut details.included {
+            match to {
+                Some(to) => {
+                    let all = own.key.iter_mut().chain(&mut own.columns);
+                    all.filter(|column| column.as_str() == name).for_each(|column| column.clone_from(to));
+                }
+                None => own.columns.retain(|column| column != name),
+            }
+        }
+        for (index, form) in &mut details.indexes {
+            for column in form.columns_mut().filter(|column| column.as_str() == name) {
                 match to {
-                    Some(to) => {
-                        let all = own.key.iter_mut().chain(&mut own.columns);
-                        all.filter(|column| column.as_str() == name).for_each(|column| column.clone_from(to));
-                    }
-                    None => own.columns.retain(|column| column != name),
+                    Some(to) => column.clone_from(to),
+                    None => dropped.push(index.clone()),
                 }
             }
-            for (index, form) in &mut details.indexes {
-                for column in form.columns_mut().filter(|column| column.as_str() == name) {
-                    match to {
-                        Some(to) => column.clone_from(to),
-                        None => dropped.push(index.clone()),
-                    }
-                }
-            }
-            dropped.iter().for_each(|index| details.rename_part(index, None));
-        })?;
+        }
+        dropped.iter().for_each(|index| details.rename_part(index, None));
         for index in dropped {
             if self.indexes.remove(&index).is_some() {
                 self.named.retain(|other, constraint| *other != index || constraint.kind() != ConstraintKind::Unique);
             }
         }
-        Ok(())
     }
 
     /// The indexes that `CREATE INDEX` has made, whether they are in use or not.
-    ///
-    /// # Errors
-    /// As [`Self::details`].
-    pub fn index_forms(&self) -> Result<BTreeMap<String, IndexForm>> {
+    #[must_use]
+    pub fn index_forms(&self) -> BTreeMap<String, IndexForm> {
         let plain = self.indexes.iter().map(|(name, columns)| (name.clone(), IndexForm::plain(columns)));
-        Ok(plain.chain(self.details()?.indexes).collect())
+        plain.chain(self.details.indexes.clone()).collect()
     }
 
     /// Forgets the names of indexes that are taken. An index in use stays, without a name. A unique one with computed keys
     /// gets a number instead, since no constraint could stand for it.
-    ///
-    /// # Errors
-    /// As [`Self::details`].
-    pub fn forget_indexes(&mut self, is_taken: impl Fn(&str) -> bool) -> Result<()> {
-        for name in self.index_forms()?.into_keys().filter(|name| is_taken(name)) {
+    pub fn forget_indexes(&mut self, is_taken: impl Fn(&str) -> bool) {
+        for name in self.index_forms().into_keys().filter(|name| is_taken(name)) {
             let columns = self.indexes.remove(&name);
             let is_computed =
                 self.named.get(&name).is_some_and(|own| matches!(own.kind(), ConstraintKind::UniqueKeys(_)));
@@ -314,9 +276,8 @@ impl Constraints {
                 rekey(&mut self.named, &name, Some(to));
                 self.indexes.extend(columns.map(|columns| (to.clone(), columns)));
             }
-            self.rename_part(&name, to.as_deref())?;
+            self.details.rename_part(&name, to.as_deref());
         }
-        Ok(())
     }
 }
 
@@ -324,9 +285,7 @@ impl Table {
     /// Whether an index has this name, also that of its primary key or of a `UNIQUE` constraint.
     #[must_use]
     pub fn has_index(&self, name: &str) -> bool {
-        let has = |all: Constraints| {
-            all.unique().any(|(own, _)| own == name) || all.index_forms().is_ok_and(|forms| forms.contains_key(name))
-        };
+        let has = |all: Constraints| all.unique().any(|(own, _)| own == name) || all.index_forms().contains_key(name);
         (!self.primary_key.is_empty() && self.key_name() == name) || self.constraints().is_ok_and(has)
     }
 }
@@ -337,30 +296,5 @@ impl ClusterState {
     pub fn table_of_any_index(&self, schema: &str, index: &str) -> Option<&Arc<Table>> {
         let of_constraint = || self.listed().find(|table| table.name.schema == schema && table.has_index(index));
         self.table_of_index(schema, index).or_else(of_constraint)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_stored_fixture_is_read_whole() {
-        let stored = include_str!("../../../../integration/fixtures/table_details/details.json").trim_end();
-        let defaults = BTreeMap::from([(ENTRY.to_owned(), stored.to_owned())]);
-        let details = Constraints { defaults, ..Constraints::default() }.details().unwrap();
-        assert_eq!(details.indexes["recent"].keys[0].value.sql(str::to_uppercase), "lower(EMAIL)");
-        assert_eq!(serde_json::to_string(&details).unwrap(), stored);
-    }
-
-    #[test]
-    fn stored_computed_keys_collations_and_included_columns_are_read() {
-        let stored = include_str!("../../../../integration/fixtures/table_details/constraints.json");
-        let constraints: Constraints = serde_json::from_str(stored).unwrap();
-        let keys = r#"in_dialect('postgresql', CASE WHEN ("b" > 0) THEN lower("email") END)"#;
-        assert_eq!(constraints.named["live"].kind(), ConstraintKind::UniqueKeys(keys));
-        let details = constraints.details().unwrap();
-        assert_eq!(details.columns["email"].collation.as_deref(), Some("C"));
-        assert_eq!(details.form_of_key(false, &["b".to_owned()]).included, ["c"]);
     }
 }

@@ -78,6 +78,7 @@ mod answered;
 mod partitions;
 mod shared_map;
 mod statistics;
+mod stored;
 mod written;
 
 mod invariants;

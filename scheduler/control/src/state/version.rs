@@ -81,9 +81,7 @@ impl Command {
                 let named = definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition));
                 named.max(table.name.since()).max(super::constraints::since(&table.params))
             }
-            Self::AlterConstraints(change) if change.constraints.defaults.contains_key(super::details::ENTRY) => {
-                ClusterVersion::V4
-            }
+            Self::AlterConstraints(change) if change.constraints.details != Default::default() => ClusterVersion::V4,
             Self::AlterConstraints(change) => change.since(),
             Self::AbortWrites { .. } | Self::SetResultsCache { .. } => ClusterVersion::V3,
             Self::Relayout(change) if matches!(**change, super::relayout::RelayoutChange::Grow { .. }) => {

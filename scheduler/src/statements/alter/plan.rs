@@ -173,14 +173,14 @@ impl Plan {
 
     fn keep_collation(&mut self, session: &SessionState, column: &ColumnDef) -> Result<()> {
         let (name, wanted) = (folded(&column.name), declared::collation(column, SqlDialect::of(session.config())));
-        self.edit_details(|details| details.columns.entry(name).or_default().collation = wanted)
+        self.edit_details(|details| details.tune_column(&name, |tuning| tuning.collation = wanted))
     }
 
     /// Takes a command only if the details change.
     fn edit_details(&mut self, edit: impl FnOnce(&mut Details)) -> Result<()> {
         let before = self.table().constraints()?;
         let mut after = before.clone();
-        after.edit_details(edit)?;
+        edit(&mut after.details);
         if after == before {
             return Ok(());
         }
@@ -248,7 +248,7 @@ impl Plan {
         let names = change.constraints.indexes.iter().filter(|(_, index)| index.contains(column));
         for name in names.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             change.constraints.indexes.remove(&name);
-            change.constraints.rename_part(&name, None)?;
+            change.constraints.details.rename_part(&name, None);
         }
         change.indexes = Some(indexes);
         self.take(Command::AlterConstraints(Box::new(change)))
@@ -305,7 +305,7 @@ impl Plan {
     /// Makes a unique index the primary key or a constraint, with the name `name`.
     fn use_index(&mut self, state: &ClusterState, name: &str, index: &str, is_primary: bool) -> Result<()> {
         let (table, mut change) = (self.table(), unchanged(self.table())?);
-        let Some(form) = change.constraints.index_forms()?.remove(index) else {
+        let Some(form) = change.constraints.index_forms().remove(index) else {
             if state.table_of_any_index(&table.name.schema, index).is_none() {
                 return Err(Error::not_found(format!("index {index} does not exist")).with(Condition::UnknownObject));
             }
@@ -331,8 +331,8 @@ impl Plan {
             change.constraints.indexes.remove(index);
             change.constraints.named.insert(name.to_owned(), unique.clone());
         }
-        change.constraints.edit_details(|details| drop(details.indexes.remove(index)))?;
-        change.constraints.rename_part(index, Some(name))?;
+        change.constraints.details.indexes.remove(index);
+        change.constraints.details.rename_part(index, Some(name));
         self.take(Command::AlterConstraints(Box::new(change)))?;
         if is_primary {
             self.add_key(state, &NewKey { name: Some(name.to_owned()), columns: unique.columns })
@@ -395,10 +395,10 @@ impl Plan {
             change.constraints.named.remove(name).filter(|own| !matches!(own.kind(), ConstraintKind::UniqueKeys(_)))
         {
             if dropped.kind() == ConstraintKind::Unique {
-                change.constraints.edit_details(|details| details.forget_key(false, &dropped.columns))?;
+                change.constraints.details.forget_key(false, &dropped.columns);
             }
             if !change.constraints.indexes.contains_key(name) {
-                change.constraints.rename_part(name, None)?;
+                change.constraints.details.rename_part(name, None);
             }
             self.take(Command::AlterConstraints(Box::new(change)))
         } else if !table.primary_key.is_empty() && table.key_name() == *name {

@@ -213,7 +213,7 @@ pub(crate) fn drop_index(table: &Table, change: &mut ConstraintChange, name: &st
 pub(crate) fn column_command(state: &ClusterState, table: &Table, column: ColumnChange) -> Result<Command> {
     let mut constraints = table.constraints()?;
     let before = constraints.clone();
-    constraints.follow_column(&column)?;
+    constraints.follow_column(&column);
     match &column {
         ColumnChange::Drop { name } => {
             constraints.defaults.remove(name);

@@ -101,7 +101,7 @@ impl StatementContext {
             change.constraints.indexes.extend(index.map(|columns| (to.to_owned(), columns)));
             change.constraints.named.insert(to.to_owned(), constraint);
         }
-        change.constraints.rename_part(name, Some(to))?;
+        change.constraints.details.rename_part(name, Some(to));
         if change.constraints != before {
             self.define(Command::AlterConstraints(Box::new(change)), unnamed).boxed().await?;
         }

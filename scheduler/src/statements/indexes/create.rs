@@ -245,9 +245,8 @@ impl CreateIndex {
     }
 
     fn describe(&self, change: &mut ConstraintChange, name: &str) -> Result<()> {
-        change.constraints.edit_details(|details| {
-            details.indexes.insert(name.to_owned(), self.form.clone());
-        })
+        change.constraints.details.indexes.insert(name.to_owned(), self.form.clone());
+        Ok(())
     }
 }
 

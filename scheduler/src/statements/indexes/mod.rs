@@ -195,7 +195,8 @@ impl IndexStatement {
                 }
                 let tune = |_: &ClusterState, table: &Table, change: &mut ConstraintChange| {
                     changes.iter().try_for_each(|tuning| tuning.check(table))?;
-                    change.constraints.edit_details(|details| changes.iter().for_each(|tuning| tuning.apply(details)))
+                    changes.iter().for_each(|tuning| tuning.apply(&mut change.constraints.details));
+                    Ok(())
                 };
                 edit(engine, table, caller, &tune).await
             }
@@ -217,7 +218,7 @@ impl IndexChange {
             return if if_exists { Ok(0) } else { Err(missing()) };
         };
         // Release 0.2.0 knows no index of a constraint, and programs may rely on `IF EXISTS` to skip it.
-        if matches!(self, Self::Drop) && !table.constraints()?.index_forms()?.contains_key(&index.table) {
+        if matches!(self, Self::Drop) && !table.constraints()?.index_forms().contains_key(&index.table) {
             let text = format!("index {} belongs to a constraint of table {}; drop that", index.table, table.name);
             return match (if_exists, engine.dialect().is_postgresql()) {
                 (true, _) => Ok(0),
@@ -242,26 +243,26 @@ impl IndexChange {
     }
 
     fn apply(&self, state: &ClusterState, table: &Table, change: &mut ConstraintChange, name: &str) -> Result<()> {
-        let form: Option<IndexForm> = change.constraints.index_forms()?.remove(name);
+        let form: Option<IndexForm> = change.constraints.index_forms().remove(name);
         match (self, form) {
             (Self::Drop, Some(_)) => {
                 drop_index(table, change, name);
-                change.constraints.rename_part(name, None)
+                change.constraints.details.rename_part(name, None);
             }
-            (Self::Drop, None) => Err(Error::conflict(format!("index {name} was replaced meanwhile"))),
-            (Self::Rename(to), _) => rename(state, table, change, name, to),
+            (Self::Drop, None) => return Err(Error::conflict(format!("index {name} was replaced meanwhile"))),
+            (Self::Rename(to), _) => rename(state, table, change, name, to)?,
             (Self::Options(options), Some(mut form)) => {
                 options.apply(&mut form.options);
-                change.constraints.edit_details(|details| {
-                    details.indexes.insert(name.to_owned(), form);
-                })
+                change.constraints.details.indexes.insert(name.to_owned(), form);
             }
-            (Self::Comment(text), _) => change.constraints.edit_details(|details| {
-                details.index_comments.remove(name);
-                details.index_comments.extend(text.clone().map(|text| (name.to_owned(), text)));
-            }),
-            (Self::Options(_), None) | (Self::Nothing, _) => Ok(()),
+            (Self::Comment(text), _) => {
+                let comments = &mut change.constraints.details.index_comments;
+                comments.remove(name);
+                comments.extend(text.clone().map(|text| (name.to_owned(), text)));
+            }
+            (Self::Options(_), None) | (Self::Nothing, _) => {}
         }
+        Ok(())
     }
 }
 
@@ -305,10 +306,10 @@ fn comment_on_constraint(
         let error = Error::not_found(format!("constraint {name} of table {} does not exist", table.name));
         return Err(error.in_postgresql(Condition::UnknownObject));
     }
-    change.constraints.edit_details(|details| {
-        details.constraint_comments.remove(name);
-        details.constraint_comments.extend(text.map(|text| (name.to_owned(), text.clone())));
-    })
+    let comments = &mut change.constraints.details.constraint_comments;
+    comments.remove(name);
+    comments.extend(text.map(|text| (name.to_owned(), text.clone())));
+    Ok(())
 }
 
 /// A constraint has the name of its index.
@@ -325,7 +326,8 @@ fn rename(state: &ClusterState, table: &Table, change: &mut ConstraintChange, na
     if is_unique && let Some(constraint) = all.named.remove(name) {
         all.named.insert(to.to_owned(), constraint);
     }
-    all.rename_part(name, Some(to))
+    all.details.rename_part(name, Some(to));
+    Ok(())
 }
 
 type Editor<'a> = &'a (dyn Fn(&ClusterState, &Table, &mut ConstraintChange) -> Result<()> + Sync);

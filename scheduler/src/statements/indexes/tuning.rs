@@ -215,15 +215,12 @@ impl Tuning {
             Self::Unlogged(is_unlogged) => details.is_unlogged = *is_unlogged,
             Self::ClusterOn(index) => details.clustered_on.clone_from(index),
             Self::ReplicaIdentity(identity) => details.replica_identity.clone_from(identity),
-            Self::Column(column, change) => {
-                let tuning = details.columns.entry(column.clone()).or_default();
-                match change {
-                    OfColumn::Statistics(target) => tuning.statistics = *target,
-                    OfColumn::Storage(storage) => tuning.storage = Some(*storage),
-                    OfColumn::Compression(method) => tuning.compression = *method,
-                    OfColumn::Options(options) => options.apply(&mut tuning.options),
-                }
-            }
+            Self::Column(column, change) => details.tune_column(column, |tuning| match change {
+                OfColumn::Statistics(target) => tuning.statistics = *target,
+                OfColumn::Storage(storage) => tuning.storage = Some(*storage),
+                OfColumn::Compression(method) => tuning.compression = *method,
+                OfColumn::Options(options) => options.apply(&mut tuning.options),
+            }),
             Self::Include(included) => {
                 details.forget_key(included.is_primary, &included.key);
                 details.included.push(included.clone());
@@ -338,6 +335,6 @@ pub(crate) fn store(details: Details, table: &mut NewTable) -> Result<()> {
     }
     let declared = table.params.get(CONSTRAINTS).map(|json| serde_json::from_str::<Constraints>(json)).transpose();
     let mut constraints = declared.map_err(|error| Error::internal(error.to_string()))?.unwrap_or_default();
-    constraints.edit_details(|stored| *stored = details)?;
+    constraints.details = details;
     constraints.store(&mut table.params)
 }

@@ -68,7 +68,11 @@ fn user_of_label(state: &ClusterState, own: &EnumType, label: &str) -> Result<Op
             .map(|(column, found)| (&found.sql, columns.contains(column) || reads_it(&found.columns)));
         let defaults =
             constraints.defaults.iter().filter(|(column, sql)| !columns.contains(column) || sql.contains("'{"));
-        let mut all = checks.chain(generated).chain(defaults.map(|(_, sql)| (sql, false)));
+        let indexes = Vec::from_iter(
+            constraints.details.indexes.values().map(|form| form.sql(ancho_core::sql_text::quoted_identifier)),
+        );
+        let untyped = defaults.map(|(_, sql)| sql).chain(&indexes);
+        let mut all = checks.chain(generated).chain(untyped.map(|sql| (sql, false)));
         if table.dataset.is_some()
             || all.any(|(sql, is_typed)| (is_typed || own.is_named_in(sql)) && spells(sql, label))
         {

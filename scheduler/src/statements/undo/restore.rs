@@ -182,7 +182,7 @@ fn definition(state: &ClusterState, past: &Past, name: TableName, is_admin: bool
             let (mut params, mut constraints) = (table.params.clone(), table.constraints()?);
             // The names of indexes are unique in a schema.
             let is_taken = |index: &str| table.has_index(index) || state.table_of_index(&name.schema, index).is_some();
-            constraints.forget_indexes(is_taken)?;
+            constraints.forget_indexes(is_taken);
             constraints.store(&mut params)?;
             (table.primary_key.clone(), params)
         }

@@ -269,7 +269,7 @@ impl ClusterState {
         let (is_held, mut table) = (held.is_some(), Table::clone(held.unwrap_or(&dropped.table)));
         // The indexes stay, but their successors keep the names.
         let mut constraints = table.constraints()?;
-        constraints.forget_indexes(|index| self.table_of_index(&name.schema, index).is_some())?;
+        constraints.forget_indexes(|index| self.table_of_index(&name.schema, index).is_some());
         constraints.store(&mut table.params)?;
 
         self.adopt_schema(&name);

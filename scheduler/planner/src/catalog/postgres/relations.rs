@@ -89,7 +89,7 @@ impl Catalog {
                 }
             }
         }
-        let mut details = declared.details()?;
+        let mut details = declared.details.clone();
         details.included.retain(|own| self.sees_columns(&table.name, &own.columns));
         if !table.primary_key.is_empty() && self.sees_columns(&table.name, &table.primary_key) {
             let (name, columns) = (table.key_name(), table.primary_key.clone());
@@ -106,7 +106,7 @@ impl Catalog {
         }
         // `CREATE UNIQUE INDEX` is stored as an index and a constraint of one name.
         self.details.insert(oid, details.clone());
-        let forms = declared.index_forms()?;
+        let forms = declared.index_forms();
         for (name, form) in &forms {
             let expressions = form.keys.iter().map(|key| &key.value).chain(&form.predicate);
             let named = expressions.flat_map(|own| own.0.iter().skip(1).step_by(2)).chain(&form.included);
