@@ -23,20 +23,15 @@ pub(crate) fn edits(mut schema: SchemaRef, change: &ColumnChange) -> cayenne::Re
             column: part.name().to_owned(),
             detail: error.message,
         };
-        let redeclared = part.redeclared();
-        let keeps_type = |column: &Field| {
-            schema
-                .field_with_name(column.name())
-                .is_ok_and(|before| before.data_type().equals_datatype(column.data_type()))
-        };
-        if !redeclared.as_ref().is_some_and(keeps_type) {
-            let mut staged = schema_change(&schema, &part);
+        if let Some(mut staged) = schema_change(&schema, &part) {
             if let SchemaChange::Add { default, .. } = &mut staged {
                 *default = part.initial_value().map_err(refused)?;
             }
             edits.push(SchemaEdit::Change(staged));
         }
-        edits.extend(redeclared.map(SchemaEdit::Redeclare));
+        if let ColumnChange::Redeclare { column } = &part {
+            edits.push(SchemaEdit::Redeclare(column.clone()));
+        }
         // Only the next part needs it. Whether a change is possible is for the storage engine to say.
         schema = part.apply(&schema).unwrap_or(schema);
     }
@@ -44,22 +39,27 @@ pub(crate) fn edits(mut schema: SchemaRef, change: &ColumnChange) -> cayenne::Re
 }
 
 /// A change as the storage engine takes it, of a partition with these columns, without its initial value.
-pub(crate) fn schema_change(schema: &SchemaRef, change: &ColumnChange) -> SchemaChange {
+/// `None` for a list, and for a column that is declared anew in its type.
+pub(crate) fn schema_change(schema: &SchemaRef, change: &ColumnChange) -> Option<SchemaChange> {
+    let keeps_type = |column: &Field| {
+        schema.field_with_name(column.name()).is_ok_and(|before| before.data_type().equals_datatype(column.data_type()))
+    };
     let added = |column: &Field| {
         let before = schema.field_with_name(column.name()).ok()?;
         let (path, field) = added_field(before.data_type(), column.data_type())?;
         let parent = [column.name().clone()].into_iter().chain(path).collect();
         Some(SchemaChange::Add { parent, field, default: None })
     };
-    match change {
+    Some(match change {
+        ColumnChange::List(_) => return None,
+        ColumnChange::Redeclare { column } if keeps_type(column) => return None,
         ColumnChange::Add { column } => {
             SchemaChange::Add { parent: Vec::new(), field: without_initial_value(column), default: None }
         }
         ColumnChange::Drop { name } => SchemaChange::Drop { path: vec![name.clone()] },
         ColumnChange::Rename { name, to } => SchemaChange::Rename { path: vec![name.clone()], to: to.clone() },
-        ColumnChange::Widen { column } => added(column).unwrap_or_else(|| SchemaChange::Widen {
-            path: vec![column.name().clone()],
-            to: column.data_type().clone(),
+        ColumnChange::Widen { column } | ColumnChange::Redeclare { column } => added(column).unwrap_or_else(|| {
+            SchemaChange::Widen { path: vec![column.name().clone()], to: column.data_type().clone() }
         }),
-    }
+    })
 }

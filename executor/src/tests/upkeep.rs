@@ -273,7 +273,7 @@ fn both_sides_allow_the_same_changes_and_layouts() {
         assert_eq!(storable::is_index_type(from), indexed, "an index over {from}");
         for to in &types {
             let change = ColumnChange::Widen { column: Field::new("c", to.clone(), true) };
-            let engine = partition.check_alter(&schema_change(&schema, &change)).is_ok();
+            let engine = partition.check_alter(&schema_change(&schema, &change).unwrap()).is_ok();
             let agreed = change.apply(&schema).is_ok();
             // Of timestamps the rows decide, which the schedulers do not know.
             let by_rows = matches!((from, to), (DataType::Timestamp(..), DataType::Timestamp(..)));

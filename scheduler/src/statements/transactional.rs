@@ -181,6 +181,8 @@ fn alteration(command: &Command) -> Option<(TableId, Option<&ColumnChange>)> {
 fn may_run_at_once(transaction: &Transaction, command: &Command) -> bool {
     let Some((table, column)) = alteration(command) else { return false };
     // Grants, policies and views name columns too, and find the table only by the name that a step gives it.
-    let is_safe = |part: ColumnChange| matches!(part, ColumnChange::Add { .. } | ColumnChange::Widen { .. });
+    let is_safe = |part: ColumnChange| {
+        matches!(part, ColumnChange::Add { .. } | ColumnChange::Widen { .. } | ColumnChange::Redeclare { .. })
+    };
     transaction.may_alter(table) && column.into_iter().flat_map(ColumnChange::parts).all(is_safe)
 }

@@ -3,21 +3,16 @@
 //! Which types widen to which is a rule of `ancho-types`, which Cayenne follows too. A test of the executor checks that an owner
 //! can apply every change that is accepted here.
 mod added;
-mod list;
 pub mod uncommitted;
 
 use std::sync::Arc;
 
 use ancho_types::{Widening, widening};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use serde::{Deserialize, Serialize};
 
 use crate::{
     runtime::error::{Condition, Error, Result},
-    values::{
-        schema::{from_hex, from_ipc, to_hex, to_ipc},
-        storable,
-    },
+    values::storable,
 };
 
 pub use added::{
@@ -25,14 +20,12 @@ pub use added::{
     without_initial_value, working_name,
 };
 
-/// One change of one column.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+/// A change of a table's columns, which is one version of the table.
+#[derive(Debug, Clone, PartialEq)]
 pub enum ColumnChange {
     /// A new column behind the others. Rows that exist have NULL in it, or the change's initial value.
     Add {
         /// The column.
-        #[serde(with = "as_text")]
         column: Field,
     },
     /// A column and its values go.
@@ -51,38 +44,41 @@ pub enum ColumnChange {
     /// values that exist.
     Widen {
         /// The column with its new type.
-        #[serde(with = "as_text")]
         column: Field,
     },
-}
-
-/// A field as the hexadecimal text of a schema that has only it.
-mod as_text {
-    use serde::{Deserializer, Serializer, de::Error as _};
-
-    use super::{Deserialize, Field, Schema, from_hex, from_ipc, to_hex, to_ipc};
-
-    pub(super) fn serialize<S: Serializer>(field: &Field, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&to_hex(&to_ipc(&Schema::new(vec![field.clone()]))))
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Field, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        let schema = from_hex(&text).and_then(|bytes| from_ipc(&bytes)).map_err(D::Error::custom)?;
-        match schema.fields().as_ref() {
-            [field] => Ok(field.as_ref().clone()),
-            fields => Err(D::Error::custom(format!("{} fields where one is meant", fields.len()))),
-        }
-    }
+    /// A column gets the nullability and metadata of `column`, and its type, which may be the same or a wider one.
+    Redeclare {
+        /// The column afterwards.
+        column: Field,
+    },
+    /// Changes of single columns, in order. [`Self::list`] makes it.
+    List(Vec<Self>),
 }
 
 impl ColumnChange {
-    /// The column that it is about.
+    /// These changes, in order, as one. A single change stays as it is.
+    #[must_use]
+    pub fn list(changes: Vec<Self>) -> Self {
+        let parts: Vec<Self> = changes.into_iter().flat_map(|change| change.parts()).collect();
+        <[Self; 1]>::try_from(parts).map_or_else(Self::List, |[only]| only)
+    }
+
+    /// The changes of single columns that it consists of, in order.
+    #[must_use]
+    pub fn parts(&self) -> Vec<Self> {
+        match self {
+            Self::List(parts) => parts.clone(),
+            single => vec![single.clone()],
+        }
+    }
+
+    /// The column that it is about. Empty for a list.
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
-            Self::Add { column } | Self::Widen { column } => column.name(),
+            Self::Add { column } | Self::Widen { column } | Self::Redeclare { column } => column.name(),
             Self::Drop { name } | Self::Rename { name, .. } => name,
+            Self::List(_) => "",
         }
     }
 
@@ -91,12 +87,12 @@ impl ColumnChange {
     /// # Errors
     /// `Invalid`, `NotFound` or `AlreadyExists`, naming the column, when the change is not possible or could lose a value.
     pub fn apply(&self, schema: &Schema) -> Result<SchemaRef> {
-        if self.is_list() {
-            return self.parts().iter().try_fold(Arc::new(schema.clone()), |schema, part| part.apply(&schema));
-        }
         let mut fields = schema.fields().to_vec();
         let taken = |name: &str| schema.column_with_name(name).is_some();
         match self {
+            Self::List(parts) => {
+                return parts.iter().try_fold(Arc::new(schema.clone()), |schema, part| part.apply(&schema));
+            }
             Self::Add { column } => {
                 if taken(column.name()) {
                     return Err(exists(column.name()));
@@ -122,11 +118,11 @@ impl ColumnChange {
                 }
                 fields[index] = Arc::new(fields[index].as_ref().clone().with_name(to));
             }
-            Self::Widen { column } => {
+            Self::Widen { column } | Self::Redeclare { column } => {
                 let index = find(schema, column.name())?;
                 let (from, to) = (fields[index].data_type(), column.data_type());
-                let redeclared = self.redeclared();
-                let stays = redeclared.is_some() && from == to;
+                let redeclares = matches!(self, Self::Redeclare { .. });
+                let stays = redeclares && from == to;
                 if !stays && !widens(from, to) && added_field(from, to).is_none() {
                     let why = if from == to {
                         "it has this type already"
@@ -138,11 +134,11 @@ impl ColumnChange {
                         column.name()
                     )));
                 }
-                if redeclared.is_some() && fields[index].is_nullable() && !column.is_nullable() {
+                if redeclares && fields[index].is_nullable() && !column.is_nullable() {
                     return Err(Error::invalid(format!("column {} may hold NULL", column.name())));
                 }
                 let widened = || fields[index].as_ref().clone().with_data_type(to.clone());
-                fields[index] = Arc::new(redeclared.unwrap_or_else(widened));
+                fields[index] = Arc::new(if redeclares { column.clone() } else { widened() });
             }
         }
         let schema = Schema::new(fields);

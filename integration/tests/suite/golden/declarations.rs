@@ -12,7 +12,7 @@ const FORMATS: &[(&str, &[&str])] = &[
         "state",
         &[
             "scheduler/control/src/state",
-            "common/core/src/table/alter.rs",
+            "common/core/src/table/stored/column_change.rs",
             "common/core/src/runtime/fingerprint.rs",
             "common/core/src/runtime/ids.rs",
             "common/core/src/table/partition",

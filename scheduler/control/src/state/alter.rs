@@ -78,11 +78,11 @@ impl Table {
         if self.load.is_some() {
             return Err(named(Error::unavailable("it is still being loaded; try again when it is")));
         }
-        if change.is_list() {
+        if let ColumnChange::List(parts) = change {
             let mut table = self.clone();
-            for part in change.parts() {
-                table.schema = Schema(table.altered(&part)?);
-                table.follow_rename(&part);
+            for part in parts {
+                table.schema = Schema(table.altered(part)?);
+                table.follow_rename(part);
             }
             return Ok(table.schema.0);
         }
@@ -90,8 +90,10 @@ impl Table {
         let is_key = self.primary_key.iter().any(|column| column == name);
         let is_time = options.time_column.as_deref() == Some(name);
         match change {
-            ColumnChange::Widen { .. } if keeps_values(&self.schema.0, change) => {}
-            ColumnChange::Drop { .. } | ColumnChange::Widen { .. } if is_key || is_time => {
+            ColumnChange::Redeclare { .. } if keeps_values(&self.schema.0, change) => {}
+            ColumnChange::Drop { .. } | ColumnChange::Widen { .. } | ColumnChange::Redeclare { .. }
+                if is_key || is_time =>
+            {
                 let what = if is_key { "in the primary key" } else { "the time column" };
                 return refused(format!("column {name} is {what} and can only be renamed"));
             }
@@ -104,7 +106,7 @@ impl Table {
                     return refused(format!("column {name} is in an index (indexes); change that first"));
                 }
             }
-            ColumnChange::Widen { column } => {
+            ColumnChange::Widen { column } | ColumnChange::Redeclare { column } => {
                 let clustered = options.cluster_by.iter().any(|clustered| clustered == name);
                 if clustered && !is_cluster_type(column.data_type()) {
                     return refused(format!("rows cannot be clustered by column {name} as {}", column.data_type()));
@@ -119,7 +121,7 @@ impl Table {
                     "column {name} is in an index, and its name cannot have a comma or parentheses"
                 ));
             }
-            ColumnChange::Add { .. } | ColumnChange::Rename { .. } => {}
+            ColumnChange::Add { .. } | ColumnChange::Rename { .. } | ColumnChange::List(_) => {}
         }
         let schema = change.apply(&self.schema.0).map_err(named)?;
         self.check_aggregates_after(change, &schema).map_err(named)?;
@@ -185,7 +187,7 @@ pub fn keeps_values(schema: &ArrowSchema, part: &ColumnChange) -> bool {
     let has_type = |column: &Field| {
         schema.field_with_name(column.name()).is_ok_and(|stored| stored.data_type() == column.data_type())
     };
-    part.redeclared().as_ref().is_some_and(has_type)
+    matches!(part, ColumnChange::Redeclare { column } if has_type(column))
 }
 
 /// What a change of one column does to the statistics of a partition.
@@ -201,8 +203,9 @@ impl SummaryChange {
         match part {
             ColumnChange::Add { .. } => Some(Self::Add { has_value: part.has_initial_value() }),
             ColumnChange::Drop { .. } => index.map(Self::Drop),
-            ColumnChange::Widen { .. } if !keeps_values(schema, part) => index.map(Self::Retype),
-            ColumnChange::Widen { .. } | ColumnChange::Rename { .. } => None,
+            ColumnChange::Redeclare { .. } if keeps_values(schema, part) => None,
+            ColumnChange::Widen { .. } | ColumnChange::Redeclare { .. } => index.map(Self::Retype),
+            ColumnChange::Rename { .. } | ColumnChange::List(_) => None,
         }
     }
 

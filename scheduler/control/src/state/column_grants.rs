@@ -138,7 +138,7 @@ impl ClusterState {
     /// Lets the grants follow a change of a column. A new name starts without those that a replaced table left behind.
     pub(super) fn alter_column_grants(&mut self, table: &TableName, change: &ColumnChange) {
         let cleared = match change {
-            ColumnChange::Widen { .. } => return,
+            ColumnChange::Widen { .. } | ColumnChange::Redeclare { .. } | ColumnChange::List(_) => return,
             ColumnChange::Add { .. } | ColumnChange::Drop { .. } => change.name(),
             ColumnChange::Rename { to, .. } => to.as_str(),
         };

@@ -121,7 +121,10 @@ impl ClusterState {
         let (name, to) = match change {
             ColumnChange::Rename { name, to } => (name, Some(to)),
             ColumnChange::Drop { name } => (name, None),
-            ColumnChange::Add { .. } | ColumnChange::Widen { .. } => return,
+            ColumnChange::Add { .. }
+            | ColumnChange::Widen { .. }
+            | ColumnChange::Redeclare { .. }
+            | ColumnChange::List(_) => return,
         };
         if self.objects.comments.contains_key(&table)
             && let Some(comments) = self.objects_mut().comments.get_mut(&table)

@@ -226,7 +226,10 @@ impl Constraints {
         let (name, to) = match change {
             ColumnChange::Rename { name, to } => (name, Some(to)),
             ColumnChange::Drop { name } => (name, None),
-            ColumnChange::Add { .. } | ColumnChange::Widen { .. } => return,
+            ColumnChange::Add { .. }
+            | ColumnChange::Widen { .. }
+            | ColumnChange::Redeclare { .. }
+            | ColumnChange::List(_) => return,
         };
         let (details, mut dropped) = (&mut self.details, Vec::new());
         rekey(&mut details.columns, name, to.map(String::as_str));

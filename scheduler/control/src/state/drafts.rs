@@ -168,8 +168,12 @@ impl Draft {
                     parts.push(ColumnChange::Widen { column: column.clone().with_name(&staged) });
                     column.name()
                 }
+                ColumnChange::Redeclare { column } => {
+                    parts.push(ColumnChange::Redeclare { column: column.clone().with_name(&staged) });
+                    column.name()
+                }
                 ColumnChange::Rename { to, .. } => to,
-                ColumnChange::Drop { .. } => continue,
+                ColumnChange::Drop { .. } | ColumnChange::List(_) => continue,
             };
             names.insert(name.clone(), staged);
         }

@@ -279,7 +279,7 @@ impl Plan {
         if field.is_nullable() {
             return Ok(());
         }
-        self.change(state, ColumnChange::redeclare(field.with_nullable(true)))
+        self.change(state, ColumnChange::Redeclare { column: field.with_nullable(true) })
     }
 
     pub(super) fn add_key(&mut self, state: &ClusterState, key: &NewKey) -> Result<()> {

@@ -113,7 +113,7 @@ impl Rewrite {
                     let is_unverified = self.unverified.remove(name);
                     self.unverified.extend(is_unverified.then(|| to.clone()));
                 }
-                ColumnChange::Widen { .. } => {}
+                ColumnChange::Widen { .. } | ColumnChange::Redeclare { .. } | ColumnChange::List(_) => {}
             }
             self.table.schema = Schema(schema);
             self.table.follow_rename(&part);
@@ -127,7 +127,7 @@ impl Rewrite {
         let (index, mut fields) = (self.index_of(field.name())?, self.table.schema.0.fields().to_vec());
         fields[index] = Arc::new(field.clone());
         self.table.schema = Schema(Arc::new(ArrowSchema::new(fields)));
-        self.parts.push(ColumnChange::redeclare(field));
+        self.parts.push(ColumnChange::Redeclare { column: field });
         Ok(())
     }
 

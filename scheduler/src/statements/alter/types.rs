@@ -103,7 +103,7 @@ impl Plan {
     fn lays_out_by(&self, name: &String, from: &Field, part: &ColumnChange) -> Result<bool> {
         let table = self.table();
         if table.dataset.is_some()
-            || matches!(part, ColumnChange::Widen { column } if column.data_type() == from.data_type())
+            || matches!(part, ColumnChange::Widen { column } | ColumnChange::Redeclare { column } if column.data_type() == from.data_type())
         {
             return Ok(false);
         }
@@ -181,7 +181,7 @@ fn in_place(from: &Field, to: Field) -> Option<ColumnChange> {
     if MarkedType::of(from) == MarkedType::of(&to) {
         return is_wider.then_some(ColumnChange::Widen { column: to });
     }
-    Some(ColumnChange::redeclare(if is_wider { to } else { to.with_data_type(from.data_type().clone()) }))
+    Some(ColumnChange::Redeclare { column: if is_wider { to } else { to.with_data_type(from.data_type().clone()) } })
 }
 
 /// The groups of types within which PostgreSQL converts on assignment.

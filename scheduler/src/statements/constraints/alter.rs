@@ -126,7 +126,8 @@ pub(crate) fn restart_command(state: &ClusterState, table: &Table) -> Result<Com
 fn generation_after(table: &Table, change: &ColumnChange) -> Result<Generation> {
     let (mut all, name) = (table.generation()?, change.name().to_owned());
     let reader = all.expressions.iter().find(|(_, generated)| generated.columns.contains(&name));
-    if let (ColumnChange::Drop { .. } | ColumnChange::Widen { .. }, Some((reader, _))) = (change, reader)
+    if let (ColumnChange::Drop { .. } | ColumnChange::Widen { .. } | ColumnChange::Redeclare { .. }, Some((reader, _))) =
+        (change, reader)
         && !ancho_control::state::alter::keeps_values(&table.schema.0, change)
     {
         let error = Error::invalid(format!(
@@ -137,8 +138,8 @@ fn generation_after(table: &Table, change: &ColumnChange) -> Result<Generation> 
         return Err(if is_drop { error.in_postgresql(Condition::HasDependents) } else { error });
     }
     match change {
-        ColumnChange::Add { .. } => {}
-        ColumnChange::Widen { column } => {
+        ColumnChange::Add { .. } | ColumnChange::List(_) => {}
+        ColumnChange::Widen { column } | ColumnChange::Redeclare { column } => {
             all.identities.get(&name).map(|identity| identity.sequence(column)).transpose()?;
         }
         ColumnChange::Drop { .. } => {
@@ -230,7 +231,10 @@ pub(crate) fn column_command(state: &ClusterState, table: &Table, column: Column
             let columns = lists.chain(constraints.indexes.values_mut()).flatten();
             columns.filter(|column| column.as_str() == name).for_each(|column| column.clone_from(to));
         }
-        ColumnChange::Add { .. } | ColumnChange::Widen { .. } => {}
+        ColumnChange::Add { .. }
+        | ColumnChange::Widen { .. }
+        | ColumnChange::Redeclare { .. }
+        | ColumnChange::List(_) => {}
     }
     let (write_id, generation) = (WriteId::new(), generation_after(table, &column)?);
     let is_serial = generation.identities.get(column.name()).is_some_and(|identity| identity.serial.is_some());

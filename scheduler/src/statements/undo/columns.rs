@@ -128,7 +128,7 @@ fn origins<'a>(
             ColumnChange::Add { .. } => {
                 origins.extend(change.initial_value()?.map(|value| (change.name(), Origin::Added(value))));
             }
-            ColumnChange::Widen { .. } => {}
+            ColumnChange::Widen { .. } | ColumnChange::Redeclare { .. } | ColumnChange::List(_) => {}
         }
     }
     for (name, field) in dropped {

@@ -52,8 +52,8 @@ impl ColumnChange {
     /// Whether it adds a column that is not NULL in the stored rows.
     #[must_use]
     pub fn has_initial_value(&self) -> bool {
-        if self.is_list() {
-            return self.parts().iter().any(Self::has_initial_value);
+        if let Self::List(parts) = self {
+            return parts.iter().any(Self::has_initial_value);
         }
         matches!(self, Self::Add { column } if column.metadata().contains_key(INITIAL_VALUE))
     }

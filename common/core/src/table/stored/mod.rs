@@ -2,4 +2,5 @@
 //!
 //! Dataset definitions are compared as text, so each form keeps its bytes. The files implement `Serialize` and
 //! `Deserialize`, and nothing else names them.
+mod column_change;
 mod remote;
