@@ -4,10 +4,13 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
     thread::sleep,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
-use ancho_integration::{cluster::processes::binary, ports::free_port};
+use ancho_integration::{
+    cluster::processes::{binary, clock_library},
+    ports::free_port,
+};
 use anyhow::{Context, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -28,6 +31,7 @@ pub const SECOND: &str = "5bc81ce6";
 pub const THIRD: &str = "ca846580";
 pub const THIRD_COPY: &str = "ca846580/restored_copy";
 pub const FOURTH: &str = "version_4";
+pub const FOURTH_WHOLE: &str = "7639f35e";
 
 pub fn stored(name: &str) -> PathBuf {
     stored_by(FIRST, name)
@@ -109,6 +113,18 @@ impl Fixture {
         let path = self.dir.path().join(file);
         fs::create_dir_all(path.parent().context("a file is in a directory")?)?;
         fs::write(path, content).with_context(|| format!("write {file}"))
+    }
+
+    /// Sets the nodes' clocks to within the retention of what was written in January 2026, which is at most 90 days.
+    pub fn set_clocks_back(&mut self) -> anyhow::Result<()> {
+        let behind = SystemTime::now().duration_since(humantime::parse_rfc3339("2026-01-10T00:00:00Z")?)?;
+        self.environment.extend([
+            ("LD_PRELOAD", clock_library()?.display().to_string()),
+            ("FAKETIME", format!("-{}", behind.as_secs())),
+            ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
+            ("NO_FAKE_STAT", "1".to_owned()),
+        ]);
+        Ok(())
     }
 
     pub fn up(&self) -> anyhow::Result<()> {

@@ -1,4 +1,6 @@
 //! A stored cluster of version 4, with a topic's table, a view in buckets of its hash, and the sketches of JSON paths.
+mod whole;
+
 use ancho_integration::{kafka::Kafka, run, turns};
 use anyhow::{Context, ensure};
 
@@ -41,24 +43,36 @@ fn the_topic_is_read_again_from_its_first_position(fixture: &Fixture, spec: &str
     fixture.wait_for("SELECT n FROM late ORDER BY n", &["6", "7"])
 }
 
-#[test]
-fn its_view_its_paths_and_its_topic_go_on() {
-    run(async {
+/// Runs a test on a copy of an archive, with the spec of a topic that has two more messages.
+fn with_topic(archive: &'static str, test: fn(&mut Fixture, &str) -> anyhow::Result<()>) {
+    run(async move {
         let _turn = turns::shared().await?;
         let mut kafka = Kafka::start(None).await?;
         kafka.omit_topic_ids().await?;
         kafka.create("late", 2).await?;
         kafka.produce(&numbered("late", 0..8)).await?;
         let spec = spec(&kafka, "late", "", "");
-        tokio::task::spawn_blocking(move || {
-            let mut fixture = Fixture::of(FOURTH)?;
-            // As when it was written. By the default, the view is small enough for one partition.
-            fixture.environment.push(("ANCHO_SPREAD_ROWS", "1000".to_owned()));
-            fixture.up()?;
-            the_view_follows_its_table(&fixture)?;
-            paths_have_their_distinct_counts(&fixture)?;
-            the_topic_is_read_again_from_its_first_position(&fixture, &spec)
-        })
-        .await?
+        tokio::task::spawn_blocking(move || test(&mut unpack(archive)?, &spec)).await?
+    });
+}
+
+fn unpack(archive: &'static str) -> anyhow::Result<Fixture> {
+    let mut fixture = Fixture::of(archive)?;
+    // As when it was written. By the default, the view is small enough for one partition.
+    fixture.environment.push(("ANCHO_SPREAD_ROWS", "1000".to_owned()));
+    Ok(fixture)
+}
+
+fn all_three_go_on(fixture: &Fixture, spec: &str) -> anyhow::Result<()> {
+    the_view_follows_its_table(fixture)?;
+    paths_have_their_distinct_counts(fixture)?;
+    the_topic_is_read_again_from_its_first_position(fixture, spec)
+}
+
+#[test]
+fn its_view_its_paths_and_its_topic_go_on() {
+    with_topic(FOURTH, |fixture, spec| {
+        fixture.up()?;
+        all_three_go_on(fixture, spec)
     });
 }

@@ -18,7 +18,7 @@ use std::{
 use ancho_integration::{gate, run, turns};
 use anyhow::ensure;
 
-use self::fixture::{FOURTH, Fixture, SECOND, THIRD, THIRD_COPY};
+use self::fixture::{FOURTH, FOURTH_WHOLE, Fixture, SECOND, THIRD, THIRD_COPY};
 
 const EXECUTORS: [&str; 2] = ["executor-1", "executor-2"];
 
@@ -119,7 +119,10 @@ fn every_row_comes_back_from_snapshots_and_journals() {
 #[test]
 fn the_archive_names_no_path_of_one_machine() {
     with_fixture(|fixture| {
-        let later = [SECOND, THIRD, THIRD_COPY, FOURTH].map(Fixture::of).into_iter().collect::<Result<Vec<_>, _>>()?;
+        let later = [SECOND, THIRD, THIRD_COPY, FOURTH, FOURTH_WHOLE]
+            .map(Fixture::of)
+            .into_iter()
+            .collect::<Result<Vec<_>, _>>()?;
         let files = later.iter().chain([fixture]).map(|one| one.files("")).collect::<Result<Vec<_>, _>>()?;
         for file in files.concat() {
             let bytes = fs::read(&file)?;

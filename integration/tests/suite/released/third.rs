@@ -105,29 +105,13 @@ fn rows_definitions_and_positions_are_kept_and_take_writes() {
     });
 }
 
-/// These set the nodes' clocks back to within the retention, which is at most 90 days.
 mod undo {
-    use std::time::SystemTime;
-
-    use ancho_integration::cluster::processes::clock_library;
-
     use super::*;
-
-    fn set_clocks_back(fixture: &mut Fixture) -> anyhow::Result<()> {
-        let behind = SystemTime::now().duration_since(humantime::parse_rfc3339("2026-01-10T00:00:00Z")?)?;
-        fixture.environment.extend([
-            ("LD_PRELOAD", clock_library()?.display().to_string()),
-            ("FAKETIME", format!("-{}", behind.as_secs())),
-            ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
-            ("NO_FAKE_STAT", "1".to_owned()),
-        ]);
-        Ok(())
-    }
 
     #[test]
     fn former_versions_and_dropped_tables_come_back() {
         with_fixture(|fixture| {
-            set_clocks_back(fixture)?;
+            fixture.set_clocks_back()?;
             fixture.up()?;
             finalize(fixture)?;
             fixture.replay("app_undo.txt")?;
@@ -142,7 +126,7 @@ mod undo {
         #[test]
         fn they_come_back_from_the_store_alone() {
             with_fixture(|fixture| {
-                set_clocks_back(fixture)?;
+                fixture.set_clocks_back()?;
                 restore_from_the_store(fixture)?;
                 fixture.replay("app_undo.txt")
             });

@@ -1,0 +1,130 @@
+//! The cluster that 7639f35e stored. It was written in January 2026, so on today's clock all its history has expired.
+use ancho_integration::{run, turns};
+use anyhow::{Context, ensure};
+
+use super::{all_three_go_on, unpack, with_topic};
+use crate::released::fixture::{FIRST, FOURTH_WHOLE, Fixture, fails_with};
+
+fn with_fixture(test: fn(&mut Fixture) -> anyhow::Result<()>) {
+    run(async move {
+        let _turn = turns::shared().await?;
+        tokio::task::spawn_blocking(move || {
+            let mut fixture = unpack(FOURTH_WHOLE)?;
+            // The datasets must not be loaded from their sources instead.
+            fixture.remove("source")?;
+            fixture.remove("files")?;
+            test(&mut fixture)
+        })
+        .await?
+    });
+}
+
+/// The stored member of a compute group is down, and would hold the version back.
+fn finalize(fixture: &Fixture) -> anyhow::Result<()> {
+    let member = fixture.sql("SELECT executor_id FROM system.executors WHERE compute_group = 'bi'")?;
+    fixture.ancho(&["cluster", "remove", member.lines().nth(1).context("the group has no member")?])?;
+    let said = fixture.ancho(&["cluster", "upgrade", "finalize"])?;
+    ensure!(said.starts_with("raised the cluster version from 4 to"), "{said}");
+    Ok(())
+}
+
+fn rows_are_kept(fixture: &Fixture) -> anyhow::Result<()> {
+    fixture.replay("app_rows.txt")?;
+    fixture.replay("forms_rows.txt")
+}
+
+fn writes_follow_the_stored_definitions(fixture: &Fixture) -> anyhow::Result<()> {
+    for (sql, state) in [
+        ("SET ROLE eve; SELECT secret FROM app.tickets", "42501"),
+        ("SET ROLE eve; SET workload_class = heavy; SELECT * FROM app.pay", "42501"),
+        ("INSERT INTO app.tickets (urgency) VALUES ('none')", "22P02"),
+        ("INSERT INTO app.patrons VALUES (3, 'ADA@example.com', 'new', false)", "23505"),
+        ("INSERT INTO app.patrons VALUES (3, 'new', 'ada', false)", "23505"),
+        // Each would pass if its expression rounded, or raised to a power.
+        ("INSERT INTO forms.inputs (k, x) VALUES (9, 9.6)", "23514"),
+        ("INSERT INTO forms.inputs (k, x) VALUES (9, 2.1)", "23505"),
+        ("INSERT INTO forms.inputs (k, a, b) VALUES (9, 2, 2)", "23514"),
+        ("INSERT INTO forms.inputs (k, d) VALUES (9, DATE '1975-01-01')", "23514"),
+    ] {
+        fails_with(fixture.sql(sql), &format!("SQLSTATE {state}")).context(sql)?;
+    }
+    fixture.replay("app_changes.txt")?;
+    fixture.replay("forms_changes.txt")
+}
+
+#[test]
+fn rows_and_definitions_are_kept_and_take_writes() {
+    with_fixture(|fixture| {
+        fixture.up()?;
+        rows_are_kept(fixture)?;
+        finalize(fixture)?;
+        rows_are_kept(fixture)?;
+        writes_follow_the_stored_definitions(fixture)
+    });
+}
+
+mod full {
+    use std::fs;
+
+    use ancho_integration::object_store::S3Server;
+    use tokio::runtime::Handle;
+
+    use super::*;
+
+    #[test]
+    fn every_row_is_read_without_the_store() {
+        with_fixture(|fixture| {
+            // Otherwise a partition that cannot be opened would be restored, unnoticed.
+            fixture.remove("store")?;
+            fixture.up()?;
+            fixture.replay_of(FIRST, "rows.txt")?;
+            rows_are_kept(fixture)?;
+            fixture.ancho(&["partition", "verify"]).map(drop)
+        });
+    }
+
+    #[test]
+    fn history_comes_back_and_writes_need_no_finalizing() {
+        with_fixture(|fixture| {
+            fixture.set_clocks_back()?;
+            fixture.up()?;
+            fixture.replay("app_undo.txt")?;
+            writes_follow_the_stored_definitions(fixture)
+        });
+    }
+
+    #[test]
+    fn the_store_alone_gives_back_every_row_and_its_history() {
+        with_fixture(|fixture| {
+            fixture.set_clocks_back()?;
+            fixture.lose_all_nodes_and_restore()?;
+            fixture.replay_of(FIRST, "rows.txt")?;
+            rows_are_kept(fixture)?;
+            fixture.replay("app_undo.txt")?;
+            fixture.replay_of(FIRST, "changes.txt")?;
+            writes_follow_the_stored_definitions(fixture)
+        });
+    }
+
+    #[test]
+    fn its_sources_are_read_with_their_stored_options() {
+        with_topic(FOURTH_WHOLE, |fixture, spec| {
+            let runtime = Handle::current();
+            let lake = runtime.block_on(S3Server::start_with(false))?;
+            runtime.block_on(lake.write("stock.csv", "id,item\n7,shelf\n".into()))?;
+            fixture.environment.push(("FIXTURE_S3", lake.endpoint()));
+            for file in fixture.files("files")? {
+                fs::write(&file, fs::read_to_string(&file)?.replace("12", "13").replace("wind", "snow"))?;
+            }
+            fixture.up()?;
+            finalize(fixture)?;
+            for dataset in ["readings", "stations", "public_stock"] {
+                fixture.ancho(&["refresh", dataset])?;
+            }
+            fixture.wait_for("SELECT count(*), sum(mm) FROM readings", &["3,13"])?;
+            fixture.wait_for("SELECT doc->'tags'->>'kind' FROM stations ORDER BY 1", &["rain", "snow"])?;
+            fixture.wait_for("SELECT * FROM public_stock", &["7,shelf"])?;
+            all_three_go_on(fixture, spec)
+        });
+    }
+}
