@@ -99,6 +99,8 @@ pub struct SchedulerOptions {
     pub streams: Option<usize>,
     /// Bytes for the parts of queries that run here; 2 GiB unless set.
     pub memory_bytes: Option<usize>,
+    /// Agrees that a cluster with an object store is raised from cluster version 1, 2 or 3.
+    pub raise_cluster_version: bool,
     /// Longest time for planning one statement.
     pub planning_timeout: Duration,
     /// With this URL, a scheduler that is no member forms no group: it waits until that scheduler's cluster adds it.
@@ -157,6 +159,7 @@ impl SchedulerOptions {
             memory_bytes: None,
             planning_timeout: DEFAULT_PLANNING_TIME,
             join: None,
+            raise_cluster_version: false,
             default_replicas: 1,
             growth: placement::growth::GrowthPolicy::default(),
             advertise_flight_url: None,
@@ -280,6 +283,7 @@ impl Scheduler {
                 tracing::error!(%error, "the internal service ended");
             }
         }));
+        node.wait_raised().await?;
         if node.is_alone() {
             node.wait_ready(SINGLE_NODE_PATIENCE).await?;
         }
@@ -415,6 +419,7 @@ fn raft_options(options: &SchedulerOptions, url: &str) -> Result<RaftOptions> {
     }
     let mut raft = RaftOptions::single(url, &options.data_dir);
     raft.node_id = options.node_id;
+    (raft.may_raise_with_store, raft.executor_lease) = (options.raise_cluster_version, options.session_ttl);
     (raft.heartbeat, raft.election_timeout) = (raft.heartbeat.min(min / 2), (min, max));
     if options.peers.is_empty() {
         raft.peers = BTreeMap::from([(options.node_id.unwrap_or(1), url.to_owned())]);

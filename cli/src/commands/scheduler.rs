@@ -32,6 +32,9 @@ pub struct Args {
     /// Form no group, but wait for `ancho cluster add-scheduler` in the cluster of this internal service; a member ignores it
     #[arg(long, value_name = "URL", env = "ANCHO_JOIN")]
     join: Option<String>,
+    /// Agree that a cluster with an object store is raised for good from cluster version 1, 2 or 3, which turns on journals and eviction
+    #[arg(long, env = "ANCHO_RAISE_CLUSTER_VERSION")]
+    raise_cluster_version: bool,
     /// Address to listen on
     #[arg(long, value_name = "IP", default_value = "127.0.0.1", env = "ANCHO_BIND")]
     bind: IpAddr,
@@ -217,6 +220,7 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
         streams: args.streams,
         memory_bytes: args.memory.or_else(|| usize::try_from(DefaultMemory::alone().scheduler).ok()),
         planning_timeout: args.planning_timeout,
+        raise_cluster_version: args.raise_cluster_version,
         join: args.join.filter(|url| !url.is_empty()),
         refresh_concurrency: args.refresh_concurrency.into(),
         restrict_local_files: args.restrict_local_files,

@@ -47,6 +47,9 @@ pub struct Args {
     /// Binary for the processes that this call starts; by default the one last given here or to `ancho upgrade`, or else this one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
+    /// Agree that a cluster with an object store is raised for good from cluster version 1, 2 or 3, which turns on journals and eviction
+    #[arg(long)]
+    raise_cluster_version: bool,
     /// Longest time until everything is ready
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
     timeout: Duration,
@@ -78,6 +81,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     }
     scheduler_flags.extend(args.spread_rows.map(|rows| format!("--spread-rows={rows}")));
     scheduler_flags.extend(args.spread_size.map(|bytes| format!("--spread-size={bytes}")));
+    scheduler_flags.extend(args.raise_cluster_version.then(|| local::RAISE_FLAG.to_owned()));
     let started = local::up_with(&options, args.secure, &scheduler_flags, &[], &tell).await.map_err(report)?;
     if let Some((flag, _)) = scheduler_flags.first().and_then(|flag| flag.split_once('='))
         && started.cluster.schedulers.iter().any(|s| !started.started.contains(&s.name))

@@ -38,7 +38,7 @@ use std::{fmt, fs, io, path::Path};
 use anyhow::Context;
 
 #[cfg(not(feature = "no-bench"))]
-pub(crate) use self::start::{Host, up_on};
+pub(crate) use self::start::{Host, RAISE_FLAG, up_on};
 pub use self::{
     file::{ClusterFile, ExecutorEntry, SchedulerEntry},
     start::{Started, UpOptions, up},

@@ -23,6 +23,9 @@ use super::{
 };
 use crate::output::counted;
 
+/// The flag with which a scheduler raises an outdated cluster that has an object store.
+pub(crate) const RAISE_FLAG: &str = "--raise-cluster-version";
+
 /// What cluster to have.
 #[derive(Debug, Clone)]
 pub struct UpOptions {
@@ -141,6 +144,9 @@ pub(crate) async fn up_on(
             return Err(error);
         }
     };
+    // It has done its work, and release 0.3.0, to which `ancho upgrade` can go back, would refuse it.
+    launches.nodes.values_mut().for_each(|launch| launch.arguments.retain(|argument| argument != RAISE_FLAG));
+    launches.write(dir)?;
     let started = spawned.into_iter().map(|s| s.name).filter(|name| !removed.contains(name)).collect();
     Ok(Started { cluster: membership::without(&cluster, &removed), started })
 }

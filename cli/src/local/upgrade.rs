@@ -69,6 +69,14 @@ pub(crate) async fn upgrade(
     let UpgradeStatus { cluster_version } = serde_json::from_slice(&reply).context("read the upgrade status")?;
     let client_flags = roll.cluster.client_flags(connection.url());
     drop(connection);
+    ensure!(
+        cluster_version >= version.cluster_versions.min.min(ClusterVersion::V4),
+        "the cluster is at version {cluster_version}, from which it cannot be rolled to {binary}: stop it once with \
+         `ancho down --data-dir {dir}`, then start it with `ancho up --data-dir {dir} --binary {binary}` and its former \
+         flags, which raises the version for good",
+        dir = roll.dir.display(),
+        binary = binary.display(),
+    );
     version.cluster_versions.check(&binary.display().to_string(), cluster_version)?;
 
     roll.launches.pinned = true;

@@ -56,6 +56,9 @@ impl VersionRange {
     pub fn check(self, node: &str, version: ClusterVersion) -> Result<()> {
         let remedy = match version {
             _ if version > self.max => "run a newer release on it",
+            _ if version < self.min.min(ClusterVersion::V4) => {
+                "stop all nodes, then start them on this release, whose schedulers raise the version"
+            }
             _ if version < self.min => "run an older release on it until `ancho cluster upgrade finalize` has run",
             _ => return Ok(()),
         };

@@ -11,7 +11,6 @@ use ancho_core::{
     durability::Durability,
     error::{Error, ErrorKind, Result},
     ids::TableId,
-    release::ClusterVersion,
     snapshot::{SnapshotLocation, SnapshotStore},
 };
 use futures::FutureExt;
@@ -59,8 +58,7 @@ struct Scope {
 impl Scope {
     /// `None` if the cluster keeps no catalog. A blank one keeps none, so that a restore does not find it.
     fn of(state: &ClusterState) -> Option<Self> {
-        let kept = state.cluster_version() >= ClusterVersion::V2 && !state.is_blank();
-        let location = state.snapshots.location.as_ref().filter(|_| kept)?.clone();
+        let location = state.snapshots.location.as_ref().filter(|_| !state.is_blank())?.clone();
         Some(Self { location, restored_at: state.history().restored_at })
     }
 }

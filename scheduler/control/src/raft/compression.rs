@@ -1,4 +1,4 @@
-//! The encoding of snapshots from cluster version 3 on: JSON in one zstd frame, with a checksum.
+//! The encoding of snapshots: JSON in one zstd frame, with a checksum.
 use std::io::{self, BufWriter, Read, Write};
 
 use serde::Serialize;

@@ -94,9 +94,9 @@ impl RaftNode {
     }
 
     /// Gives a new cluster its version and its identity. Ends once there is one.
-    pub(super) async fn name_cluster(&self) {
+    pub(super) async fn name_cluster(&self, term: u64) {
         while self.state().cluster_id.is_empty() {
-            if let Err(error) = self.init_cluster().await {
+            if let Err(error) = self.init_cluster(term).await {
                 tracing::warn!(%error, "naming the new cluster");
                 sleep(ROUND).await;
             }
@@ -104,7 +104,7 @@ impl RaftNode {
     }
 
     /// The version comes first: nothing uses a cluster without an ID, so nothing sees it at a lower version.
-    async fn init_cluster(&self) -> ancho_core::error::Result<()> {
+    async fn init_cluster(&self, term: u64) -> ancho_core::error::Result<()> {
         let deadline = Instant::now() + RELEASES_TIMEOUT;
         let mut members = self.member_releases().await;
         while members.iter().any(|member| member.reported.is_none()) && Instant::now() < deadline {
@@ -116,12 +116,12 @@ impl RaftNode {
             return Ok(());
         }
         let to = versions::first_version(&members)?;
-        let raise = (to > state.cluster_version()).then_some(Command::RaiseClusterVersion { to });
-        let init = Command::InitCluster { cluster_id: Uuid::new_v4().to_string() };
-        for command in raise.into_iter().chain([init]) {
-            let response = self.propose(Request { id: RequestId::new(), now_ms: 0, command }).await?;
-            response.outcome.map_err(ancho_core::error::Error::from)?;
+        let request = |command| Request { id: RequestId::new(), now_ms: 0, command };
+        if to > state.cluster_version() {
+            // Not `propose`, which first begins a timeline, and that needs the version.
+            self.propose_in_term(term, request(Command::RaiseClusterVersion { to })).await?.outcome?;
         }
+        self.propose(request(Command::InitCluster { cluster_id: Uuid::new_v4().to_string() })).await?.outcome?;
         Ok(())
     }
 }

@@ -47,11 +47,7 @@ impl RaftNode {
                 wire::encode(name, &answer.map_err(|e| self.fatal(&e))?)
             }
             kind::APPEND => wire::encode(name, &self.append(self.open_envelope(&message)?).await?),
-            kind::SNAPSHOT => wire::encode(name, &self.install(self.open_envelope(&message)?).await?),
-            kind::SNAPSHOT_CHUNK | kind::SNAPSHOT_ZSTD => wire::encode(
-                name,
-                &self.receive_chunk(self.open_envelope(&message)?, name == kind::SNAPSHOT_ZSTD).await?,
-            ),
+            kind::SNAPSHOT_ZSTD => wire::encode(name, &self.receive_chunk(self.open_envelope(&message)?).await?),
             kind::TRANSFER => {
                 let answer = raft.handle_transfer_leader(self.open_envelope(&message)?).await;
                 wire::encode(name, &answer.map_err(|e| self.fatal(&e))?)
@@ -91,33 +87,21 @@ impl RaftNode {
         Ok(answer)
     }
 
-    async fn install(&self, received: ReceivedSnapshot) -> Result<SnapshotResponse<TypeConfig>> {
-        let snapshot = Snapshot { meta: received.meta, snapshot: Arc::new(received.state) };
-        self.inner.raft.install_full_snapshot(received.vote, snapshot).await.map_err(|e| self.fatal(&e))
-    }
-
     /// `None` until the last chunk.
-    async fn receive_chunk(
-        &self,
-        chunk: Chunk<'static>,
-        is_compressed: bool,
-    ) -> Result<Option<SnapshotResponse<TypeConfig>>> {
+    async fn receive_chunk(&self, chunk: Chunk<'static>) -> Result<Option<SnapshotResponse<TypeConfig>>> {
         let whole = self.inner.receiving.lock().push(&chunk)?;
         let Some(text) = whole else { return Ok(None) };
         let failed = |reason: String| Error::Decode { what: "the received snapshot".into(), reason };
         let decode = move || -> io::Result<ReceivedSnapshot> {
-            let json = if is_compressed {
-                decompress(&BASE64_STANDARD.decode(text).map_err(io::Error::other)?)?
-            } else {
-                text
-            };
+            let json = decompress(&BASE64_STANDARD.decode(text).map_err(io::Error::other)?)?;
             Ok(serde_json::from_str(&json)?)
         };
         let received = tokio::task::spawn_blocking(decode)
             .await
             .map_err(|e| failed(e.to_string()))?
             .map_err(|e| failed(e.to_string()))?;
-        self.install(received).await.map(Some)
+        let snapshot = Snapshot { meta: received.meta, snapshot: Arc::new(received.state) };
+        self.inner.raft.install_full_snapshot(received.vote, snapshot).await.map(Some).map_err(|e| self.fatal(&e))
     }
 
     async fn introduce(&self) -> Result<Introduction> {

@@ -21,6 +21,7 @@ mod node;
 mod options;
 mod peers;
 mod propose;
+mod raise;
 mod read;
 mod reserve;
 mod routes;

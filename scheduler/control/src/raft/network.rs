@@ -100,10 +100,12 @@ impl Peer {
                 return Err(RPCError::Timeout(Timeout { action, id, target: self.target, timeout }));
             }
             Ok(Err(status)) => {
-                // The first release refuses every pre-vote, and fails to decode newer entries.
-                let refused = matches!(status.code(), Code::InvalidArgument | Code::Internal);
-                if refused && kind != kind::PRE_VOTE && !self.reported {
-                    self.report_refusal(status.message()).await;
+                if matches!(status.code(), Code::InvalidArgument | Code::Internal)
+                    && kind != kind::PRE_VOTE
+                    && !self.reported
+                {
+                    let (node, url, reason) = (self.target, self.url(), status.message());
+                    tracing::warn!(node, %url, reason, "a scheduler refuses our consensus messages");
                     self.reported = true;
                 }
                 return Err(self.unreachable(&status));
@@ -118,16 +120,6 @@ impl Peer {
         RPCError::Unreachable(Unreachable::from_string(format!("node {} at {}: {error}", self.target, self.url())))
     }
 
-    /// Names the versions if they are the cause, which the first release cannot do itself.
-    async fn report_refusal(&self, reason: &str) {
-        let (peers, url) = (&self.network.peers, self.url());
-        let (name, version) = (format!("scheduler {}", self.target), self.needs.max(peers.cluster_version()));
-        let answer = peers.identify(&url).await.ok();
-        let unsupported = answer.and_then(|peer| peer.reported().cluster_versions.check(&name, version).err());
-        let reason = unsupported.map_or_else(|| reason.to_owned(), |error| error.message);
-        tracing::warn!(node = self.target, %url, reason, "a scheduler refuses our consensus messages");
-    }
-
     async fn send_snapshot(
         &mut self,
         vote: Vote,
@@ -138,18 +130,8 @@ impl Peer {
         self.network.peers.identify(&self.url()).await.map_err(|e| self.unreachable(&e))?;
         let Snapshot { meta, snapshot: state } = snapshot;
         self.needs = self.needs.max(state.cluster_version());
-        let version = self.needs.max(self.network.peers.cluster_version());
-        if version < ClusterVersion::V2 {
-            let body = SnapshotMessage { vote, meta, state: &*state };
-            return self.call(kind::SNAPSHOT, RPCTypes::InstallSnapshot, body, timeout).await;
-        }
-        let kind = if version < ClusterVersion::V3 { kind::SNAPSHOT_CHUNK } else { kind::SNAPSHOT_ZSTD };
         let encode = move || -> std::io::Result<String> {
-            let message = SnapshotMessage { vote, meta, state: &*state };
-            Ok(match kind {
-                kind::SNAPSHOT_ZSTD => BASE64_STANDARD.encode(compress(&message)?.0),
-                _ => serde_json::to_string(&message)?,
-            })
+            Ok(BASE64_STANDARD.encode(compress(&SnapshotMessage { vote, meta, state: &*state })?.0))
         };
         let text = tokio::task::spawn_blocking(encode)
             .await
@@ -160,7 +142,7 @@ impl Peer {
         let mut answer: Option<SnapshotResponse<TypeConfig>> = None;
         for part in chunks::split(&text) {
             let chunk = Chunk { transfer: transfer.clone(), offset, total: text.len(), text: part.into() };
-            answer = self.call(kind, RPCTypes::InstallSnapshot, chunk, timeout).await?;
+            answer = self.call(kind::SNAPSHOT_ZSTD, RPCTypes::InstallSnapshot, chunk, timeout).await?;
             offset += part.len();
         }
         answer.ok_or_else(|| self.unreachable(&Error::Unavailable("the snapshot was not installed".into())))
@@ -200,16 +182,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         self.network.peers.set_leader_lost(true);
         self.network.peers.check_candidate(rpc.last_log_id).map_err(|e| self.unreachable(&e))?;
         tokio::time::sleep(PRE_VOTE_DELAY).await;
-        let vote = rpc.vote;
-        let answer = self.call(kind::PRE_VOTE, RPCTypes::Vote, Candidacy::of(rpc), option.soft_ttl()).await;
-        if matches!(answer, Err(RPCError::Unreachable(_))) {
-            // A member of the first release cannot be asked. Counting it in leaves the decision to the real vote.
-            let peer = self.network.peers.identify(&self.url()).await;
-            if peer.is_ok_and(|peer| peer.release.is_none()) {
-                return Ok(VoteResponse::new(vote, None, true));
-            }
-        }
-        answer
+        self.call(kind::PRE_VOTE, RPCTypes::Vote, Candidacy::of(rpc), option.soft_ttl()).await
     }
 
     async fn transfer_leader(

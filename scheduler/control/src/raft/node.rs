@@ -73,6 +73,12 @@ pub(super) struct Inner {
     pub(super) changing: tokio::sync::Mutex<()>,
     /// Written while the cluster version is raised, read while an executor is registered.
     pub(super) raising: tokio::sync::RwLock<()>,
+    /// See [`RaftOptions::may_raise_with_store`](super::RaftOptions::may_raise_with_store).
+    pub(super) may_raise_with_store: bool,
+    /// See [`RaftOptions::executor_lease`](super::RaftOptions::executor_lease).
+    pub(super) executor_lease: Duration,
+    /// An executor of an older release that asked for a session while the cluster was outdated.
+    pub(super) older_executor: Mutex<Option<String>>,
     /// The term whose timeline this process has begun.
     pub(super) timeline: tokio::sync::Mutex<Option<u64>>,
     pub(super) receiving: Mutex<Assembly>,

@@ -22,6 +22,10 @@ pub struct RaftOptions {
     pub election_timeout: (Duration, Duration),
     /// Log entries between two checks whether the log outweighs the last snapshot; the log behind a snapshot is dropped.
     pub snapshot_every: u64,
+    /// The operator agrees that a cluster with an object store is raised from version 1, 2 or 3.
+    pub may_raise_with_store: bool,
+    /// How long an executor may serve without a leader. That raise waits so long for those that did not stop in order.
+    pub executor_lease: Duration,
 }
 
 impl RaftOptions {
@@ -39,6 +43,8 @@ impl RaftOptions {
             heartbeat: Duration::from_millis(250),
             election_timeout: Self::ELECTION_TIMEOUT,
             snapshot_every: 5000,
+            may_raise_with_store: false,
+            executor_lease: crate::sessions::SessionOptions::default().ttl,
         }
     }
 

@@ -5,7 +5,6 @@ use ancho_core::{
     error::{Condition, Error, Result},
     ids::{ExecutorId, RequestId, TableId},
     partition::{PartitionKey, limit::check_new_partitions, route::Route},
-    release::ClusterVersion,
 };
 
 use super::node::RaftNode;
@@ -47,7 +46,7 @@ impl RaftNode {
             let left = missing[entry * PER_ENTRY..].iter().filter(|key| known.partition(key).is_none()).count();
             check_new_partitions(&known.name.shown(), known.partitions.len(), left)?;
             let partitions = keys.iter().map(|key| NewPartition { key: key.clone(), owners: Vec::new() }).collect();
-            let command = match schema_version.filter(|_| state.cluster_version() >= ClusterVersion::V3) {
+            let command = match schema_version {
                 Some(schema_version) => {
                     Command::Relayout(Box::new(RelayoutChange::AddPartitions { table, schema_version, partitions }))
                 }
@@ -83,8 +82,7 @@ impl RaftNode {
             let known = table_of(&state, table, schema_version)?;
             let new = missing_keys(known, &keys).len();
             check_new_partitions(&known.name.shown(), known.partitions.len(), new)?;
-            // Schedulers of version 1 would pass the condition on to their clients.
-            if new > PER_STREAM && state.cluster_version() >= ClusterVersion::V2 {
+            if new > PER_STREAM {
                 let text = format!("table {}: one task needs {new} new partitions", known.name);
                 return Err(Error::invalid(text).with(Condition::ManyNewPartitions));
             }

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::state::Request;
 
-/// Largest message of the service: at cluster version 1 a snapshot of the whole state must fit.
+/// Largest message of the service.
 pub const MAX_MESSAGE_BYTES: usize = 256 << 20;
 
 /// What a scheduler sends down an executor's session.

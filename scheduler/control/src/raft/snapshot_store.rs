@@ -1,12 +1,11 @@
 //! The latest snapshot of the state, in `raft.db` and in memory.
 //!
-//! From cluster version 2 on it is written in chunks, one transaction each, so that appends pass between them. At
-//! version 1 it stays one row, which the first release can read. From version 3 on it is compressed.
+//! It is compressed, and written in chunks, one transaction each, so that appends pass between them. Cluster version 2
+//! stored chunks of plain JSON, and version 1 one row.
 use std::{io, sync::Arc};
 
-use ancho_core::release::ClusterVersion;
 use parking_lot::Mutex;
-use rusqlite::{OptionalExtension, params, types::Value};
+use rusqlite::{OptionalExtension, params};
 
 use super::{
     chunks,
@@ -46,32 +45,8 @@ struct Sizes {
     counted: i64,
 }
 
-/// A snapshot as it is stored.
-struct Encoded {
-    /// For the column `state`.
-    text: String,
-    chunks: Vec<Value>,
-    json_bytes: u64,
-}
-
 fn last_index(meta: &SnapshotMeta) -> i64 {
     meta.last_log_id.map_or(-1, |id| sql_index(id.index))
-}
-
-/// Blocks.
-fn encode(state: &ClusterState) -> io::Result<Encoded> {
-    if state.cluster_version() >= ClusterVersion::V3 {
-        let (frame, json_bytes) = compress(state)?;
-        let chunks = frame.chunks(chunks::CHUNK_BYTES).map(|chunk| Value::Blob(chunk.to_vec())).collect();
-        return Ok(Encoded { text: COMPRESSED.to_owned(), chunks, json_bytes });
-    }
-    let text = to_json("snapshot", state)?;
-    let json_bytes = text.len() as u64;
-    if state.cluster_version() < ClusterVersion::V2 {
-        return Ok(Encoded { text, chunks: Vec::new(), json_bytes });
-    }
-    let chunks = chunks::split(&text).into_iter().map(|chunk| Value::Text(chunk.to_owned())).collect();
-    Ok(Encoded { text: CHUNKED.to_owned(), chunks, json_bytes })
 }
 
 impl SnapshotStore {
@@ -112,33 +87,27 @@ impl SnapshotStore {
         }
         let (header, version) = (to_json("snapshot header", meta)?, state.cluster_version());
         let encoded = Arc::clone(&state);
-        let Encoded { text, chunks, json_bytes } = tokio::task::spawn_blocking(move || encode(&encoded))
+        let (frame, json_bytes) = tokio::task::spawn_blocking(move || compress(&*encoded))
             .await
             .map_err(|e| io::Error::other(format!("encoding the snapshot: {e}")))??;
-        let chunked = !chunks.is_empty();
-        if chunked {
-            self.db.run(|c| c.execute_batch(CHUNKS_TABLE)).await?;
-            // A crash may have left a part of this very snapshot.
-            self.delete_chunks_except(stored.unwrap_or(-1)).await?;
-            self.write_chunks(index, chunks).await?;
-        }
+        self.db.run(|c| c.execute_batch(CHUNKS_TABLE)).await?;
+        // A crash may have left a part of this very snapshot.
+        self.delete_chunks_except(stored.unwrap_or(-1)).await?;
+        self.write_chunks(index, &frame).await?;
         self.db
             .run(move |c| {
                 let transaction = c.transaction()?;
                 database::raise_cluster_version(&transaction, version)?;
                 transaction.execute(
                     "INSERT OR REPLACE INTO snapshot (slot, last_index, meta, state) VALUES (1, ?1, ?2, ?3)",
-                    params![index, header, text],
+                    params![index, header, COMPRESSED],
                 )?;
                 transaction.commit()
             })
             .await?;
         *self.sizes.lock() = Sizes { snapshot: json_bytes, log: 0, counted: index };
         *self.latest.lock() = Some((meta.clone(), state));
-        if chunked {
-            self.delete_chunks_except(index).await?;
-        }
-        Ok(())
+        self.delete_chunks_except(index).await
     }
 
     fn cached(&self) -> Option<Snapshot> {
@@ -185,9 +154,10 @@ impl SnapshotStore {
             .await
     }
 
-    async fn write_chunks(&self, index: i64, chunks: Vec<Value>) -> io::Result<()> {
+    async fn write_chunks(&self, index: i64, frame: &[u8]) -> io::Result<()> {
         let insert = "INSERT INTO snapshot_chunks (last_index, number, text) VALUES (?1, ?2, ?3)";
-        for (number, chunk) in (0_i64..).zip(chunks) {
+        for (number, chunk) in (0_i64..).zip(frame.chunks(chunks::CHUNK_BYTES)) {
+            let chunk = chunk.to_vec();
             self.db.run(move |c| c.execute(insert, params![index, number, chunk])).await?;
         }
         Ok(())

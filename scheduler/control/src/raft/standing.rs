@@ -77,9 +77,10 @@ impl RaftNode {
     /// Runs as long as this node is a member, or may become one.
     ///
     /// # Errors
-    /// It was removed, or is too old for the cluster.
+    /// It was removed, or its release does not fit the cluster.
     pub(super) async fn watch_standing(&self) -> Result<()> {
         self.wait_until_member().await;
+        self.wait_full_stop().await?;
         self.inner.raft.runtime_config().elect(true);
         let mut member_at = None;
         while let Ok(memberships) = self.memberships().await {
@@ -95,6 +96,8 @@ impl RaftNode {
                 let reached = self.inner.peers.survey(&self.member_urls()).await;
                 self.learn_from(&reached, member_at).await?;
             }
+            // Members of an older release may form a new cluster at their own version.
+            self.wait_full_stop().await?;
             tokio::time::sleep(ROUND).await;
         }
         Ok(())

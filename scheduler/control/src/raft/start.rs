@@ -133,6 +133,9 @@ impl RaftNode {
             heard_leader: true.into(),
             changing: Default::default(),
             raising: Default::default(),
+            may_raise_with_store: options.may_raise_with_store,
+            executor_lease: options.executor_lease,
+            older_executor: Default::default(),
             timeline: Default::default(),
             receiving: Default::default(),
             cancel,
@@ -166,7 +169,10 @@ impl RaftNode {
         inner.duties.always("raft_membership", self, |node| async move {
             node.leave_on_error(node.watch_standing().await);
         });
-        inner.duties.leading("cluster_id", self, |node| async move { node.name_cluster().await });
+        inner.duties.in_term("cluster_id", self, |node, term| async move { node.name_cluster(term).await });
+        inner.duties.in_term("raft_raise", self, |node, term| async move {
+            node.leave_on_error(node.raise_outdated(term).await);
+        });
         Ok(())
     }
 
@@ -189,6 +195,9 @@ impl RaftNode {
             }
         }
         self.learn_from(&reached, identity.is_in(&committed).then(|| index_of(&committed))).await?;
+        if self.is_outdated() {
+            self.check_full_stop(&reached).await?;
+        }
         if self.state().cluster_id.is_empty() { Ok(()) } else { versions::check(self.node_id(), version) }
     }
 

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use super::{
     database::{Database, key},
     identity::Identity,
+    raise::RAISED,
     snapshot_store::SnapshotStore,
     types::{LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig},
 };
@@ -123,6 +124,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
+        // Until the raise, the former release may run on this directory again, and cannot read what is written here.
+        if !force && self.state.cluster_version() < RAISED {
+            return None;
+        }
         // If the log cannot be measured, the build reports why.
         if force || self.snapshots.is_due(self.applied.map_or(0, |id| id.index)).await.unwrap_or(true) {
             Some(self.get_snapshot_builder().await)

@@ -12,7 +12,7 @@ const MAX_LAG: u64 = 100;
 
 impl RaftNode {
     /// Hands leadership to another voter and waits, for three seconds at most, until that one leads. Does nothing
-    /// unless this node leads and another voter is up to date and knows the message.
+    /// unless this node leads and another voter is up to date.
     pub async fn transfer_leadership(&self) {
         let transfer = async {
             let Some(successor) = self.successor().await else { return };
@@ -43,7 +43,7 @@ impl RaftNode {
             }
         }
         while let Some((id, answer)) = answers.next().await {
-            if answer.is_ok_and(|peer| peer.release.is_some() && peer.is_in(id, membership)) {
+            if answer.is_ok_and(|peer| peer.is_in(id, membership)) {
                 return Some(id);
             }
         }

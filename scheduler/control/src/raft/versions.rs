@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     error::{Error, Result},
     node::RaftNode,
+    raise::RAISED,
     types::Entry,
 };
 use crate::state::{ClusterState, Command};
@@ -63,10 +64,10 @@ impl RaftNode {
     }
 }
 
-/// Checks that this process, scheduler `node`, supports `version`.
+/// Checks that this process, scheduler `node`, supports `version`, or the one that it raises an older cluster to.
 pub(super) fn check(node: u64, version: ClusterVersion) -> Result<()> {
     let supported = Release::current().cluster_versions;
-    supported.check(&format!("scheduler {node}"), version).map_err(|error| Error::Config(error.message))
+    supported.check(&format!("scheduler {node}"), version.max(RAISED)).map_err(|error| Error::Config(error.message))
 }
 
 /// Checks that this process can read data of `version`. Older data is readable: a log begins at the first version.
@@ -98,9 +99,11 @@ pub(super) fn raised_by(entries: &[Entry]) -> Option<ClusterVersion> {
     raised.max()
 }
 
-/// The highest version that all members of a new cluster support. One that is silent may be of the first release.
+/// The highest version that all members of a new cluster support. One that is silent may support only the oldest.
 pub(super) fn first_version(members: &[MemberRelease]) -> ancho_core::error::Result<ClusterVersion> {
-    let range = |member: &MemberRelease| member.reported.as_ref().map(|r| r.cluster_versions).unwrap_or_default();
+    let oldest = Release::current().cluster_versions.min;
+    let silent = VersionRange { min: oldest, max: oldest };
+    let range = |member: &MemberRelease| member.reported.as_ref().map_or(silent, |r| r.cluster_versions);
     let version = members.iter().map(|member| range(member).max).min().unwrap_or_default();
     for member in members {
         range(member).check(&format!("scheduler {}", member.node_id), version)?;
@@ -130,7 +133,7 @@ mod tests {
     #[test]
     fn a_raise_that_an_executor_prevents_does_not_enter_the_log() {
         let mut cluster = Cluster::default();
-        let raise = Command::RaiseClusterVersion { to: ClusterVersion::V2 };
+        let raise = Command::RaiseClusterVersion { to: ClusterVersion::V4 };
         cluster.ok(register("a", "1"));
         assert_eq!(check_command(&cluster.0, &raise), Ok(()));
         cluster.0.executors.values_mut().for_each(|executor| executor.release = "0.1.0".into());
@@ -140,9 +143,9 @@ mod tests {
 
     #[test]
     fn a_new_cluster_starts_at_the_highest_common_version() {
-        assert_eq!(first_version(&members(&[Some((1, 2)), Some((2, 3))])), Ok(ClusterVersion::V2));
-        assert_eq!(first_version(&members(&[Some((1, 2)), None])), Ok(ClusterVersion::V1));
-        let error = first_version(&members(&[Some((1, 1)), Some((2, 3))])).expect_err("nothing in common");
-        assert!(error.message.contains("scheduler 2 supports cluster versions 2 to 3"), "{error}");
+        assert_eq!(first_version(&members(&[Some((4, 5)), Some((5, 6))])), Ok(ClusterVersion::V5));
+        assert_eq!(first_version(&members(&[Some((4, 5)), None])), Ok(ClusterVersion::V4));
+        let error = first_version(&members(&[Some((1, 3)), Some((4, 5))])).expect_err("nothing in common");
+        assert!(error.message.contains("scheduler 2 supports cluster versions 4 to 5"), "{error}");
     }
 }

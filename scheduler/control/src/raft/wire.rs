@@ -17,10 +17,7 @@ use crate::state::ClusterState;
 pub(super) mod kind {
     pub(crate) const VOTE: &str = "vote";
     pub(crate) const APPEND: &str = "append";
-    pub(crate) const SNAPSHOT: &str = "snapshot";
-    /// From cluster version 2 on, instead of [`SNAPSHOT`].
-    pub(crate) const SNAPSHOT_CHUNK: &str = "snapshot_chunk";
-    /// From cluster version 3 on, instead of [`SNAPSHOT_CHUNK`]: the chunks hold a zstd frame in base64.
+    /// The chunks hold a zstd frame in base64.
     pub(crate) const SNAPSHOT_ZSTD: &str = "snapshot_zstd";
     pub(crate) const PRE_VOTE: &str = "pre_vote";
     pub(crate) const TRANSFER: &str = "transfer_leader";

@@ -6,7 +6,6 @@ use ancho_core::{
     error::{Error, Result},
     ids::ExecutorId,
     recovery::Lineage,
-    release::ClusterVersion,
 };
 use ancho_proto::v1::Hello;
 
@@ -18,8 +17,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Begins a timeline as soon as this scheduler leads.
 pub(super) async fn begin_timeline(inner: Arc<Inner>, term: u64) {
-    // An error means that the node has stopped.
-    let _ = inner.raft.watch().wait_for(|state| state.cluster_version() >= ClusterVersion::V2).await;
     while let Err(error) = inner.raft.begin_timeline(term).await {
         tracing::debug!(%error, "a timeline could not be begun yet");
         tokio::time::sleep(RETRY_PAUSE).await;
@@ -31,9 +28,6 @@ pub(super) async fn begin_timeline(inner: Arc<Inner>, term: u64) {
 pub(super) async fn check_admission(inner: &Inner, state: &ClusterState, hello: &Hello) -> Result<()> {
     let id = ExecutorId(hello.executor_id.clone());
     let own = state.is_own_cluster(&hello.cluster_id);
-    if !own && state.cluster_version() < ClusterVersion::V2 {
-        return Ok(());
-    }
     let waits = match own {
         true => state.waiting().get(&id).is_some_and(|waiting| state.is_own_cluster(&waiting.cluster_id)),
         false => state.is_blank(),
@@ -58,14 +52,8 @@ pub(super) async fn check_admission(inner: &Inner, state: &ClusterState, hello: 
 
 /// Records that an executor has refused its assignments, and returns the error that ends its session.
 pub(super) async fn note_stale(inner: &Inner, term: u64, claims: &Claims, told: &Lineage) -> Error {
-    let state = inner.raft.state();
-    let command = match state.cluster_version() >= ClusterVersion::V2 {
-        true => {
-            let waiting = Waiting { url: claims.hello.url.clone(), cluster_id: claims.hello.cluster_id.clone() };
-            Command::AwaitRestore { executor: claims.id.clone(), waiting, adopted_from: told.adopted_from }
-        }
-        false => claims.farewell(false),
-    };
+    let waiting = Waiting { url: claims.hello.url.clone(), cluster_id: claims.hello.cluster_id.clone() };
+    let command = Command::AwaitRestore { executor: claims.id.clone(), waiting, adopted_from: told.adopted_from };
     inner.propose(term, command).await.err().unwrap_or_else(|| ahead(&claims.hello.url))
 }
 

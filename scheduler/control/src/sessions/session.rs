@@ -158,6 +158,7 @@ impl Session {
         let state = wait_until(self.inner.raft.watch(), named, Instant::now() + NAME_TIMEOUT)
             .await
             .map_err(|_| End::Failed(Error::unavailable("the cluster is not formed yet; try again")))?;
+        self.inner.raft.hold_until_raised(hello).map_err(|error| End::Failed(error.into()))?;
         recovery::check_admission(&self.inner, &state, hello).await.map_err(End::Failed)?;
         if !state.is_own_cluster(&hello.cluster_id) {
             return Err(End::Refused(format!(

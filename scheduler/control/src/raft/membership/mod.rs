@@ -4,10 +4,7 @@ mod plan;
 
 use std::time::Duration;
 
-use ancho_core::{
-    error::{Error, ErrorKind, Result},
-    release::ClusterVersion,
-};
+use ancho_core::error::{Error, ErrorKind, Result};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -62,7 +59,7 @@ impl RaftNode {
     /// `Conflict`: the cluster version, the scheduler or the quorum does not allow it. `Unavailable` or `Unknown`: the
     /// change is not finished, and can be repeated.
     pub async fn add_scheduler(&self, url: &str) -> Result<Vec<Member>> {
-        self.linearizable().await?.require(ClusterVersion::V2, "adding a scheduler")?;
+        self.linearizable().await?;
         self.change(Change::Add { url: url.trim_end_matches('/').to_owned() }).await
     }
 
@@ -71,7 +68,7 @@ impl RaftNode {
     /// # Errors
     /// `NotFound`: there is no such member. Otherwise as for [`RaftNode::add_scheduler`].
     pub async fn remove_scheduler(&self, node_id: u64) -> Result<Vec<Member>> {
-        self.linearizable().await?.require(ClusterVersion::V2, "removing a scheduler")?;
+        self.linearizable().await?;
         if self.memberships().await?.effective.get_node(&node_id).is_none() {
             return Err(Error::not_found(format!(
                 "scheduler {node_id} is not a member; `ancho cluster status` lists the members"
@@ -102,7 +99,8 @@ impl RaftNode {
         let peers = &self.inner.peers;
         let node = peers.membership().get_node(&leader).cloned();
         let node = node.ok_or_else(|| Error::unavailable("the leader's address is not known yet"))?;
-        let message = wire::encode(kind::CHANGE_MEMBERS, &peers.envelope(leader, &node, ClusterVersion::V2, change))?;
+        let message =
+            wire::encode(kind::CHANGE_MEMBERS, &peers.envelope(leader, &node, peers.cluster_version(), change))?;
         let mut client = peers.channels.client(Use::Metadata, &peers.url(leader, &node))?;
         // Longer than the leader takes, so that its answer arrives.
         let reply = timeout(CHANGE_TIMEOUT + Duration::from_secs(5), client.raft(message))
