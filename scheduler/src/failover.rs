@@ -43,7 +43,6 @@ pub(crate) async fn report(
     }
 }
 
-/// Fails with a leader of an older release, which waits for leases.
 pub(crate) async fn tell_leader(node: &RaftNode, channels: &Channels, suspicions: &[Suspicion]) -> Result<()> {
     let leader = node.leadership().borrow().leader_url.clone();
     let leader = leader.ok_or_else(|| Error::unavailable("no leader is known"))?;

@@ -59,7 +59,7 @@ pub struct Changes {
 /// A row of [`Changes`] that stands for all rows with its value in one column, as a foreign key changes them. Its
 /// [`Operation::Delete`] deletes them, and its [`Operation::Upsert`] sets the column to NULL.
 ///
-/// The table of a subscription that has any has a key, its updates
+/// Only a table with a key has any. Its updates
 /// have all values, and the cascades of a column all do the same. So their order among themselves does not matter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cascade {

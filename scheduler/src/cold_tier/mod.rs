@@ -23,7 +23,6 @@ use ancho_core::{
     duty::{Wakeups, catch_panic},
     error::Result,
     ids::TableId,
-    release::ClusterVersion,
     snapshot::{SnapshotStore, store::Listed},
 };
 use ancho_exec::plan::channels::Channels;
@@ -123,13 +122,13 @@ impl Tier {
     async fn sweep(&self, store: &SnapshotStore, earlier: &BTreeSet<String>) -> Result<BTreeSet<String>> {
         let state = self.cluster.node.linearizable().await?;
         let folders = state.cold_folders(self.table);
-        let sweep = Sweep::begin(&self.cluster, store, &folders, ClusterVersion::V1).await?;
+        let sweep = Sweep::begin(&self.cluster, store, &folders).await?;
         let (roots, mut unused, mut is_empty) = (Roots::none(u64::MAX), BTreeSet::new(), true);
         for folder in &folders {
             let is_candidate = |object: &Listed| {
                 // Anything else in the folder is left alone.
                 let is_cold_file = parse_key(folder, &object.key).is_some();
-                let is_held = sweep.holds().is_some_and(|holds| holds.keep(&object.key));
+                let is_held = sweep.holds().keep(&object.key);
                 is_empty &= !is_cold_file;
                 let is_new = is_cold_file && !is_held && !earlier.contains(&object.key);
                 if is_new {
@@ -140,10 +139,10 @@ impl Tier {
             sweep.collect(store.objects(folder).try_filter(is_candidate).boxed(), &roots).await?;
         }
         if is_empty && !state.tables.contains_key(&self.table) {
-            if let Some(error) = sweep.holds().and_then(|holds| holds.unanswered.clone()) {
+            if let Some(error) = sweep.holds().unanswered.clone() {
                 return Err(error);
             }
-            if sweep.holds().is_some_and(|holds| holds.keys.is_empty()) {
+            if sweep.holds().keys.is_empty() {
                 Box::pin(propose(&self.cluster.node, Command::ForgetColdTier { table: self.table })).await?;
             }
         }

@@ -5,6 +5,6 @@ mod model;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub(crate) use ancho_control::collector::{ClusterView, MAX_FOLDERS, Report, Roots, STORED_FILES, Sweep, is_below};
+pub(crate) use ancho_control::collector::{ClusterView, MAX_FOLDERS, Report, Roots, Sweep, is_below};
 
 pub(crate) use self::cluster::{Connected, Offline};

@@ -20,7 +20,7 @@ use futures::{FutureExt, StreamExt, stream};
 use object_store::{memory::InMemory, path::Path};
 use parking_lot::Mutex;
 
-use super::{ClusterView, Roots, STORED_FILES, Sweep, testing::cluster_of};
+use super::{ClusterView, Roots, Sweep, testing::cluster_of};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const SNAPSHOTS: &str = "v1/dataset=t";
@@ -371,7 +371,7 @@ async fn run(seed: u64, hidden: Option<Hold>) -> Result<usize, String> {
     for _ in 0..SWEEPS {
         running.0.lock().reads = 0;
         let old_ms = running.0.lock().now;
-        let sweep = Sweep::begin(&running, &store, &folders, STORED_FILES).await.unwrap();
+        let sweep = Sweep::begin(&running, &store, &folders).await.unwrap();
         let roots = running.0.lock().roots(old_ms);
         for (folder, roots) in folders.iter().zip(&roots) {
             let listed = running.0.lock().list(folder);

@@ -81,7 +81,7 @@ pub(crate) struct QueryInfo {
     pub(super) error: Option<String>,
     #[serde(default)]
     pub(super) workload_class: Option<String>,
-    /// `None` for a statement that had no plan, or from an older release.
+    /// `None` for a statement that had no plan.
     #[serde(default)]
     pub(super) cost: Option<Cost>,
     /// In the answer to a kill: whether that is what ended the statement.

@@ -223,8 +223,6 @@ impl Queries {
         {
             match answer.and_then(|body| decode::<Vec<QueryInfo>>(&body)) {
                 Ok(theirs) => found = found.into_iter().chain(theirs).max_by_key(rank),
-                // An older release has no registry.
-                Err(error) if error.kind == ErrorKind::Unsupported => {}
                 Err(_) => silent = Some(scheduler),
             }
         }

@@ -17,7 +17,7 @@ use ancho_core::{
 use futures::{StreamExt, TryStreamExt};
 
 use super::{contents::head_of, inventory::named_by};
-use crate::collector::{ClusterView, Report, Roots, STORED_FILES, Sweep};
+use crate::collector::{ClusterView, Report, Roots, Sweep};
 
 /// Removes what nobody names or holds of a table's folder. `now_ms` is the store's clock. Snapshots older than `grace` whose
 /// objects somebody has removed leave the list.
@@ -37,7 +37,7 @@ pub(super) async fn clean(
 /// Adds what the head names to `roots`, and removes the rest.
 async fn sweep(cluster: &dyn ClusterView, store: &SnapshotStore, folder: &str, mut roots: Roots) -> Result<Report> {
     let folders = [folder.to_owned()];
-    let sweep = Sweep::begin(cluster, store, &folders, STORED_FILES).await?;
+    let sweep = Sweep::begin(cluster, store, &folders).await?;
     let head = Head::decode_complete(&store.read(&names::head(folder)).await?)?;
     roots.named.insert(names::head(folder));
     for entry in &head.snapshots {

@@ -31,7 +31,7 @@ pub(super) async fn check(channels: &Channels, state: &ClusterState, table: &Tab
     )))
 }
 
-/// `None` if the executor does not say, as one of an older release.
+/// `None` if the executor does not say.
 async fn ask(channels: Channels, url: String) -> Option<u64> {
     let body = node_calls::call(channels.get(&url).ok()?, ROOM_CALL, Bytes::new(), TIMEOUT).await.ok()?;
     decode(&body).ok()

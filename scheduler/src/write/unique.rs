@@ -42,7 +42,7 @@ fn is_local(unique: &Constraint, partitioner: &Partitioner) -> bool {
 
 /// Whether rows that are equal in these columns always share a partition. A table without partition columns may get more
 /// partitions at any time.
-pub(crate) fn decide_partition(columns: &[String], partitioner: &Partitioner) -> bool {
+fn decide_partition(columns: &[String], partitioner: &Partitioner) -> bool {
     let sources = partitioner.source_columns();
     !sources.is_empty() && sources.iter().all(|source| columns.contains(source))
 }

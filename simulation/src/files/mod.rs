@@ -20,10 +20,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_control::{
-    collector::STORED_FILES,
-    state::{Checkpoint, ClusterState, Journal, JournalEntry},
-};
+use ancho_control::state::{Checkpoint, ClusterState, Journal, JournalEntry};
 use ancho_core::{
     durability::Durability,
     ids::{PartitionId, WriteId},
@@ -99,7 +96,7 @@ impl Env<'_> {
     }
 
     fn allows_remote_files(&self) -> bool {
-        self.state.cluster_version() >= STORED_FILES
+        self.state.cluster_version() >= ancho_core::release::ClusterVersion::V4
     }
 
     fn can_call(&self, from: Node, executor: usize) -> bool {

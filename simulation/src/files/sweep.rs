@@ -7,7 +7,7 @@ use std::{
 };
 
 use ancho_control::{
-    collector::{ClusterView, Report, Roots, STORED_FILES, Sweep},
+    collector::{ClusterView, Report, Roots, Sweep},
     state::{ClusterState, Executor, Liveness},
 };
 use ancho_core::{
@@ -61,7 +61,7 @@ impl ClusterView for Cluster {
 }
 
 async fn run(cluster: Cluster, store: SnapshotStore, folders: Vec<String>) -> Result<Report> {
-    let sweep = Sweep::begin(&cluster, &store, &folders, STORED_FILES).await?;
+    let sweep = Sweep::begin(&cluster, &store, &folders).await?;
     let state = Arc::clone(&sweep.state);
     let (roots, listed) = cluster.request(move |reply| Request::Objects(state, reply)).await?;
     let listed: Vec<Result<Listed>> = listed.into_iter().map(Ok).collect();

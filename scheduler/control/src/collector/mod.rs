@@ -19,7 +19,6 @@ use ancho_core::{
     cold_tier::ColdUsage,
     error::{Error, Result},
     ids::PartitionId,
-    release::ClusterVersion,
     snapshot::{SnapshotStore, store::Listed},
 };
 use ancho_macros::async_trait;
@@ -31,8 +30,6 @@ pub use self::holds::Holds;
 use self::holds::{DATA, SIDECAR};
 use crate::state::{ClusterState, Executor};
 
-/// The cluster version from which executors may depend on the files of journals and snapshots.
-pub const STORED_FILES: ClusterVersion = ClusterVersion::V4;
 /// The most folders for one sweep, which keeps the keys that executors hold in them.
 pub const MAX_FOLDERS: usize = 256;
 /// Objects that are asked about and deleted together.
@@ -103,34 +100,25 @@ pub struct Sweep<'a> {
     opening: Arc<ClusterState>,
     /// From after it. Roots must be at least as new.
     pub state: Arc<ClusterState>,
-    /// Of the first question; `None` if executors are not asked.
-    holds: Option<Holds>,
+    /// Of the first question.
+    holds: Holds,
     checked: OnceCell<()>,
     batch: Mutex<Vec<Listed>>,
     report: Mutex<Report>,
 }
 
 impl<'a> Sweep<'a> {
-    /// `held_since` is the cluster version from which executors hold files in such folders.
-    pub async fn begin(
-        cluster: &'a dyn ClusterView,
-        store: &'a SnapshotStore,
-        folders: &'a [String],
-        held_since: ClusterVersion,
-    ) -> Result<Self> {
+    /// Asks the executors which files of these folders they hold.
+    pub async fn begin(cluster: &'a dyn ClusterView, store: &'a SnapshotStore, folders: &'a [String]) -> Result<Self> {
         let opening = cluster.state().await?;
-        let (mut holds, mut state) = (None, Arc::clone(&opening));
-        if opening.cluster_version() >= held_since {
-            let (found, after) = ask(cluster, &opening, folders).await?;
-            (holds, state) = (Some(found), after);
-        }
+        let (holds, state) = ask(cluster, &opening, folders).await?;
         let (checked, batch, report) = (OnceCell::new(), Mutex::default(), Mutex::default());
         Ok(Self { cluster, store, folders, opening, state, holds, checked, batch, report })
     }
 
     /// What the executors held when it began.
-    pub fn holds(&self) -> Option<&Holds> {
-        self.holds.as_ref()
+    pub fn holds(&self) -> &Holds {
+        &self.holds
     }
 
     /// Deletes the objects that neither the roots nor an executor need, at the latest in [`finish`](Self::finish). Returns
@@ -159,8 +147,7 @@ impl<'a> Sweep<'a> {
 
     /// Those of the objects that no executor held at the beginning, or holds now.
     pub async fn unheld(&self, mut objects: Vec<Listed>) -> Result<Vec<Listed>> {
-        let Some(first) = &self.holds else { return Ok(objects) };
-        objects.retain(|object| !self.is_kept(first, object));
+        objects.retain(|object| !self.is_kept(&self.holds, object));
         let files = objects.iter().filter(|object| holds::stem(&object.key).is_some());
         let folders = Vec::from_iter(self.folders_of(files.collect()));
         if !folders.is_empty() {
@@ -173,8 +160,7 @@ impl<'a> Sweep<'a> {
     /// Asks the executors to release those objects of a partition's journal that they held at the beginning. A later sweep
     /// learns whether they did.
     pub async fn ask_to_release(&self, partition: PartitionId, objects: &[Listed]) {
-        let Some(holds) = &self.holds else { return };
-        let is_held = |key: &String| holds::stem(key).is_some_and(|stem| holds.keys.contains(stem));
+        let is_held = |key: &String| holds::stem(key).is_some_and(|stem| self.holds.keys.contains(stem));
         let keys: Vec<String> = objects.iter().map(|object| object.key.clone()).filter(is_held).collect();
         if keys.is_empty() {
             return;
@@ -215,7 +201,7 @@ impl<'a> Sweep<'a> {
 
     /// Returns the batch once it is full.
     fn add(&self, object: Listed) -> Option<Vec<Listed>> {
-        if self.holds.as_ref().is_some_and(|holds| self.is_kept(holds, &object)) {
+        if self.is_kept(&self.holds, &object) {
             return None;
         }
         let mut batch = self.batch.lock();

@@ -12,8 +12,8 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ClusterState, Command, CommentTarget, ForeignKey, NewTable, ObjectChange, Outcome, Table, TableName,
-    TransactionPart, ViewRead, WriteRequest, WrittenRecord, apply::Applied,
+    ClusterState, Command, ForeignKey, NewTable, Outcome, Table, TableName, TransactionPart, ViewRead, WriteRequest,
+    WrittenRecord, apply::Applied,
 };
 
 /// How the schemas of uncommitted tables begin: of permanent and of temporary ones.
@@ -108,22 +108,6 @@ impl Step {
     fn constrained(&self) -> Option<TableId> {
         let Self::Apply(command) = self else { return None };
         if let Command::AlterConstraints(change) = command.as_ref() { Some(change.table) } else { None }
-    }
-
-    /// Whether it may attach a comment or a foreign key to a column of this name.
-    #[must_use]
-    pub fn may_name_column(&self, column: &str) -> bool {
-        match self {
-            Self::Create { .. } | Self::Alter { .. } | Self::StageColumns { .. } | Self::Refreshed(_) => false,
-            Self::Rebuild { .. } | Self::Swap(_) => true,
-            Self::ForeignKey { key, .. } => {
-                key.as_ref().is_some_and(|key| key.columns.iter().chain(&key.referenced).any(|name| name == column))
-            }
-            Self::Apply(command) => {
-                let Command::ChangeObjects(change) = command.as_ref() else { return false };
-                matches!(change.as_ref(), ObjectChange::Comment { target: CommentTarget::Column(_, name), .. } if name == column)
-            }
-        }
     }
 }
 

@@ -111,7 +111,6 @@ impl Suspects {
             let url = |id: &ExecutorId| state.executors.get(id).filter(|e| e.group().is_none()).map(|e| e.url.clone());
             let urls: BTreeMap<String, ExecutorId> = ids.into_iter().filter_map(|id| Some((url(&id)?, id))).collect();
             let calls: Vec<_> = urls.keys().map(|url| broken_links(channels, url, &urls)).collect();
-            // An older release does not know the call.
             let broken: Vec<Link> = join_all(calls).await.into_iter().flatten().flatten().collect();
             self.detector.lock().end_links(broken);
             self.publish();

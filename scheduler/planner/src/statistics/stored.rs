@@ -33,7 +33,7 @@ pub(super) struct Stored {
     pub(super) sample: Vec<RecordBatch>,
 }
 
-/// `None` if the executors cannot tell, such as those of an older release.
+/// `None` if the executors cannot tell.
 pub(super) async fn fetch(
     session: &SessionState,
     table: &Table,

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use super::{Segment, archive, purge_packs::remove_dropped};
 use crate::{
     background,
-    collector::{ClusterView, Connected, MAX_FOLDERS, Roots, STORED_FILES, Sweep},
+    collector::{ClusterView, Connected, MAX_FOLDERS, Roots, Sweep},
     snapshot::{
         inventory::{Inventory, files_in, unless_damaged},
         journals::{AT_ONCE, Stores, all_manifests, named_objects},
@@ -85,7 +85,7 @@ async fn remove_folders(
     let (began, roots) = (Instant::now(), Roots::none(u64::MAX));
     loop {
         for (store, folders) in std::mem::take(work) {
-            let sweep = Sweep::begin(cluster, &store, &folders, STORED_FILES).await?;
+            let sweep = Sweep::begin(cluster, &store, &folders).await?;
             let mut listings = Vec::new();
             for folder in &folders {
                 listings.push(sweep.collect(store.objects(folder), &roots));
@@ -164,29 +164,19 @@ async fn remove_superseded(
 ) -> Result<()> {
     let (began, folders) = (Instant::now(), [names::journal(&cluster.state().await?.cluster_id, id)]);
     loop {
-        let sweep = Sweep::begin(cluster, store, &folders, STORED_FILES).await?;
+        let sweep = Sweep::begin(cluster, store, &folders).await?;
         let needed = needed(&sweep.state, (former, id), store).await?;
         objects.retain(|object| !needed.contains(&object.key));
         if sweep.unheld(objects.clone()).await?.len() == objects.len() {
             // First, so that no reader is led to objects that are gone.
             sweep.delete(&segments).await?;
-            // A new primary may upload a file again that the former one had compacted. Without holds, only the hourly
-            // clean-up allows for that.
-            let then = former.partitions.get(&id).map(|partition| partition.epoch);
-            if sweep.holds().is_some() || epoch(&*cluster.state().await?, id) == then {
-                sweep.delete(&objects).await?;
-            }
-            return Ok(());
+            return sweep.delete(&objects).await;
         }
         sweep.ask_to_release(id, &objects).await;
         if !pause(began, wait).await {
             return Err(held("some of the history may be gone, and the rest is kept; run the statement again"));
         }
     }
-}
-
-fn epoch(state: &ClusterState, id: PartitionId) -> Option<u64> {
-    state.find_partition(id).map(|(_, partition)| partition.epoch)
 }
 
 /// A partition's segments, and the objects that only superseded versions name. What nothing names may

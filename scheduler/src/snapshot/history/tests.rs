@@ -15,7 +15,10 @@ use ancho_core::{
 use uuid::Uuid;
 
 use super::*;
-use crate::snapshot::journals::{clean, named_objects};
+use crate::{
+    collector::testing::Scripted,
+    snapshot::journals::{clean, clean_in, named_objects},
+};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -91,7 +94,7 @@ async fn the_clean_up_leaves_every_version_of_the_retention_whole() {
     }
     cluster.ok(Command::DropTable { name: TableName::public("t"), if_exists: false });
     let (state, table) = (&cluster.0, cluster.0.live_or_dropped(id).unwrap());
-    clean(&store, state, GRACE).await.unwrap();
+    clean_in(&Scripted::holding(state, &[]), &store, GRACE).await.unwrap();
     assert!(store.look(&names::file(&folder, file(50))).await.unwrap().is_none());
 
     for version in 78..=150 {

@@ -38,7 +38,7 @@ use super::{
     inventory::{files_of, unless_damaged},
     metrics,
 };
-use crate::collector::{Connected, Offline};
+use crate::collector::{ClusterView, Connected, Offline};
 
 /// Time between two clean-ups.
 const EVERY: Duration = Duration::from_secs(3600);
@@ -111,8 +111,12 @@ pub(crate) async fn clean_hourly(node: RaftNode, channels: Channels) {
 /// A store does not answer, or a manifest cannot be read: then nothing of that journal is removed. The others are cleaned.
 /// Data files stay while an executor is up, since it cannot be asked from here.
 pub async fn clean(store: &SnapshotStore, state: &ClusterState, grace: Duration) -> Result<usize> {
-    let cluster = Offline(Arc::new(state.clone()));
-    let round = Round { cluster: &cluster, store, stores: Mutex::default(), grace };
+    clean_in(&Offline(Arc::new(state.clone())), store, grace).await
+}
+
+/// One clean-up of all journals and packs, in a cluster whose executors may be asked.
+pub(super) async fn clean_in(cluster: &dyn ClusterView, store: &SnapshotStore, grace: Duration) -> Result<usize> {
+    let round = Round { cluster, store, stores: Mutex::default(), grace };
     run_with_packs(&round, &mut Swept::default(), &mut SweptPacks::default()).await
 }
 

@@ -22,7 +22,7 @@ use super::{
     sweep::{Round, WEEK, after},
 };
 use crate::{
-    collector::{Roots, STORED_FILES, Sweep},
+    collector::{Roots, Sweep},
     snapshot::{history::Segment, inventory::unless_damaged, metrics},
     write::journal_uploads::pack_folder,
 };
@@ -92,7 +92,7 @@ impl Round<'_> {
         }
         let now_ms = self.store.now_ms(&root).await?;
         // Executors hold nothing in packs: small files are always on their disks.
-        let sweep = Sweep::begin(self.cluster, self.store, &[], STORED_FILES).await?;
+        let sweep = Sweep::begin(self.cluster, self.store, &[]).await?;
         let state = Arc::clone(&sweep.state);
         let (users, former) = (users(&state), std::mem::take(swept));
         let (mut finished, mut failure) = (SweptPacks::new(), None);

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 
 use super::{Stores, known_tables, named_objects};
 use crate::{
-    collector::{ClusterView, MAX_FOLDERS, Roots, STORED_FILES, Sweep, is_below},
+    collector::{ClusterView, MAX_FOLDERS, Roots, Sweep, is_below},
     snapshot::{history::Segment, metrics},
 };
 
@@ -92,7 +92,7 @@ impl Round<'_> {
         failures: &mut Vec<Error>,
     ) -> Result<usize> {
         let folders: Vec<String> = ids.iter().map(|id| names::journal(cluster_id, *id)).collect();
-        let sweep = Sweep::begin(self.cluster, self.store, &folders, STORED_FILES).await?;
+        let sweep = Sweep::begin(self.cluster, self.store, &folders).await?;
         let state = Arc::clone(&sweep.state);
         let (owners, mut work) = (owners(&state, |id| ids.binary_search(&id).is_ok()), Vec::new());
         for (id, folder) in ids.iter().zip(&folders) {

@@ -41,8 +41,9 @@ async fn a_journal_has_no_gap_and_the_store_keeps_what_it_names() {
     let journal = cluster.partition(table, 0).journal.clone().unwrap();
     assert_eq!((journal.checkpoint.version, journal.entries.len()), (2, 2));
 
-    let clean_of =
-        async |state: &ClusterState, seconds| super::clean(&store, state, Duration::from_secs(seconds)).await.unwrap();
+    let clean_of = async |state: &ClusterState, seconds| {
+        clean_in(&Scripted::holding(state, &[]), &store, Duration::from_secs(seconds)).await.unwrap()
+    };
     assert_eq!(clean_of(&cluster.0, 0).await, 0, "the former checkpoint is there to fall back on");
     cluster.ok(cluster.journaled(table, &location, 4, &manifests[2]));
     let clean = async |seconds| clean_of(&cluster.0, seconds).await;

@@ -2,12 +2,12 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use ancho_core::{
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     node_calls::{decode, encode},
 };
 use bytes::Bytes;
 use futures::{
-    StreamExt, future,
+    StreamExt,
     stream::{self, BoxStream},
 };
 use uuid::Uuid;
@@ -86,10 +86,6 @@ impl Directory {
 
     fn others(&self, call: &Call, timeout: Duration) -> Result<BoxStream<'static, Result<Bytes>>> {
         let Some(peers) = &self.peers else { return Ok(stream::empty().boxed()) };
-        let answers = peers.ask(&encode(call)?, timeout);
-        // A scheduler of an older release has no asynchronous queries.
-        Ok(answers
-            .filter(|answer| future::ready(!matches!(answer, Err(e) if e.kind == ErrorKind::Unsupported)))
-            .boxed())
+        Ok(peers.ask(&encode(call)?, timeout))
     }
 }

@@ -142,13 +142,6 @@ impl Transaction {
         self.inner.lock().definitions.steps.iter().any(|step| step.redefines(table))
     }
 
-    /// Whether a step may name a column of a new table. Steps are applied after the changes that are made at once.
-    pub(crate) fn may_name_column(&self, table: TableId, column: &str) -> bool {
-        let inner = self.inner.lock();
-        let mut steps = inner.definitions.steps.iter().skip_while(|step| step.created() != Some(table));
-        steps.any(|step| step.may_name_column(column))
-    }
-
     /// What its DDL has read. The commit validates that at every isolation level.
     pub(crate) fn premises(&self) -> &Arc<ReadSet> {
         &self.premises
