@@ -227,7 +227,7 @@ impl Scheduler {
         let started = Instant::now();
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
-        let node = RaftNode::start_or_join(raft_options(&options, &internal_url)?, options.join.clone()).await?;
+        let node = RaftNode::start(raft_options(&options, &internal_url)?, options.join.clone()).await?;
         let stop = CancellationToken::new();
         let stop_on_drop = stop.clone().drop_guard();
 
@@ -257,7 +257,7 @@ impl Scheduler {
         let manager = SessionManager::new(node.clone(), session_options(&options, &internal_url), stop.clone());
         let leave_out_suspects = manager.suspect_filter();
         node.set_stamper(Arc::new(move |state, request| {
-            placement::stamp_with(state, request, default_replicas);
+            placement::stamp(state, request, default_replicas);
             leave_out_suspects(state, &mut request.command);
         }));
         let service = SchedulerService::new(node.clone(), Arc::new(manager.clone())).into_server();

@@ -1,6 +1,6 @@
 //! A client: one operation after the other, at any scheduler, repeated under the same id until its outcome is known or
 //! patience is up.
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use ancho_control::state::TableName;
 use ancho_core::ids::PartitionId;
@@ -144,7 +144,7 @@ impl Client {
             }
         }
         if let (Ask::Read { table }, Told::Rows(rows)) = (&asked.ask, &told) {
-            context.oracle.told_rows_since(asked.entries, table, rows, &asked.floors);
+            context.oracle.told_rows(asked.entries, table, rows, &asked.floors);
         }
         self.now = None;
     }
@@ -154,6 +154,3 @@ fn write(table: TableName, shape: Shape, context: &mut Context<'_>) -> Ask {
     let operation: Operation = context.number();
     Ask::Write { operation, table, shape }
 }
-
-/// Shortest time in which every table is read once more by one that only reads.
-pub const READ_ALL: Duration = Duration::from_secs(12);

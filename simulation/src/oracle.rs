@@ -446,18 +446,8 @@ impl Oracle {
         }
     }
 
-    /// Checks the answer to a read against the floors of its begin.
-    pub fn told_rows(
-        &mut self,
-        table: &TableName,
-        answer: &BTreeMap<PartitionId, (u64, BTreeSet<Operation>)>,
-        floors: &BTreeMap<PartitionId, u64>,
-    ) {
-        self.told_rows_since(self.counts.entries, table, answer, floors);
-    }
-
-    /// As [`told_rows`](Self::told_rows), for a read that began after so many entries.
-    pub(crate) fn told_rows_since(
+    /// Checks the answer to a read that began after so many entries against the floors of that time.
+    pub(crate) fn told_rows(
         &mut self,
         entries: u64,
         table: &TableName,

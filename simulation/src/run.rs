@@ -29,16 +29,10 @@ pub struct Report {
     pub trace: Vec<String>,
 }
 
-/// Runs a seed.
-#[must_use]
-pub fn run(seed: u64, traced: bool) -> Report {
-    run_without(&[], seed, traced).0
-}
-
 /// Runs a seed with some checks removed. Also returns how often it reached each situation.
 #[must_use]
-pub fn run_without(fences: &[Fence], seed: u64, traced: bool) -> (Report, BTreeMap<&'static str, u64>) {
-    let mut world = World::without(fences, seed, traced);
+pub fn run(fences: &[Fence], seed: u64, traced: bool) -> (Report, BTreeMap<&'static str, u64>) {
+    let mut world = World::new(fences, seed, traced);
     world.run_with_faults_until(FAULTS);
     if world.oracle.broken.is_some() {
         return report(world);

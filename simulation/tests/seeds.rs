@@ -7,7 +7,7 @@ use std::{
     time::Instant,
 };
 
-use ancho_simulation::{fence::Fence, oracle::Counts, run, run::run_without};
+use ancho_simulation::{Counts, Fence, run};
 
 /// What even the quick sample must reach.
 const SITUATIONS: &[&str] = &[
@@ -70,7 +70,7 @@ const MOST_BROKEN: usize = 8;
 /// Shows the first broken run again, with its trace, and fails.
 fn show(broken: &[(u64, String)]) -> ! {
     let seed = broken[0].0;
-    let report = run_without(&removed(), seed, true).0;
+    let report = run(&removed(), seed, true).0;
     for line in &report.trace[report.trace.len().saturating_sub(300)..] {
         println!("{line}");
     }
@@ -103,7 +103,7 @@ fn add(total: &mut Counts, counts: Counts) {
 #[test]
 fn no_seed_breaks_an_invariant() {
     if let Some(seed) = setting("ANCHO_SIM_SEED") {
-        let (report, reached) = run_without(&removed(), seed, true);
+        let (report, reached) = run(&removed(), seed, true);
         for line in &report.trace {
             println!("{line}");
         }
@@ -123,7 +123,7 @@ fn no_seed_breaks_an_invariant() {
             if seed >= first + runs || broken.len() >= MOST_BROKEN {
                 return (total, broken, reached);
             }
-            let Ok((report, situations)) = catch_unwind(|| run_without(&removed(), seed, false)) else {
+            let Ok((report, situations)) = catch_unwind(|| run(&removed(), seed, false)) else {
                 panic!("seed {seed} panicked");
             };
             reached.extend(situations);
@@ -171,7 +171,7 @@ fn no_seed_breaks_an_invariant() {
 #[test]
 fn a_seed_decides_everything() {
     for seed in [3, 8] {
-        let (one, other) = (run(seed, true), run(seed, true));
+        let (one, other) = (run(&[], seed, true).0, run(&[], seed, true).0);
         assert_eq!(one.trace, other.trace, "seed {seed}");
         assert!(one.trace.len() > 100);
     }
@@ -193,8 +193,8 @@ mod fences {
                 let others = (setting("ANCHO_SIM_FIRST").unwrap_or(1)..)
                     .take(setting("ANCHO_SIM_RUNS").unwrap_or(1000) as usize);
                 let found = named.into_iter().chain(others).find_map(|seed| {
-                    let broken = run_without(&[*fence], seed, false).0.broken?;
-                    run(seed, false).broken.is_none().then_some((seed, broken))
+                    let broken = run(&[*fence], seed, false).0.broken?;
+                    run(&[], seed, false).0.broken.is_none().then_some((seed, broken))
                 });
                 let Some((seed, broken)) = found else {
                     outdated.push(format!("{fence:?}: no seed fails"));

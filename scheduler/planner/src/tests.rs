@@ -53,7 +53,7 @@ impl PartitionAssigner for NoWrites {
 
 fn apply(state: &mut ClusterState, command: Command) -> Outcome {
     let mut request = Request { id: RequestId::new(), now_ms: 1, command };
-    placement::stamp(state, &mut request);
+    placement::stamp(state, &mut request, 1);
     state.apply(request).outcome.unwrap()
 }
 

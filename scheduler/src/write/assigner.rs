@@ -30,11 +30,11 @@ impl RaftAssigner {
 #[async_trait]
 impl PartitionAssigner for RaftAssigner {
     async fn ensure(&self, table: TableId, keys: &[PartitionKey]) -> Result<Vec<Route>> {
-        self.node.ensure_few_partitions(table, keys.to_vec()).await
+        self.node.ensure_few_partitions(table, None, keys.to_vec()).await
     }
 
     async fn ensure_for(&self, target: &WriteTarget, keys: &[PartitionKey]) -> Result<Vec<Route>> {
-        self.node.ensure_few_partitions_at(target.table_id, Some(target.schema_version), keys.to_vec()).await
+        self.node.ensure_few_partitions(target.table_id, Some(target.schema_version), keys.to_vec()).await
     }
 }
 
@@ -80,7 +80,7 @@ impl PartitionAssigner for LocalAssigner {
         if known.len() == keys.len() {
             Ok(known)
         } else {
-            self.node.ensure_partitions_at(table, Some(self.schema_version), keys.to_vec()).await
+            self.node.ensure_partitions(table, Some(self.schema_version), keys.to_vec()).await
         }
     }
 

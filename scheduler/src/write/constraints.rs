@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use ancho_control::{
-    sessions::wait::wait_loaded,
+    sessions::wait_loaded,
     state::{ClusterState, Constraint, ConstraintKind, Table},
 };
 use ancho_core::{

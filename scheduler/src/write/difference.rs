@@ -155,7 +155,7 @@ impl Writer {
             let growth = RelayoutChange::Grow { table, schema_version, spec, partitions };
             propose(&self.node, Command::Relayout(Box::new(growth))).await?;
         } else if !missing.is_empty() {
-            self.node.ensure_partitions_at(table.id, Some(table.schema_version), missing).await?;
+            self.node.ensure_partitions(table.id, Some(table.schema_version), missing).await?;
         }
         self.node.linearizable().await
     }

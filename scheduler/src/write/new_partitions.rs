@@ -68,7 +68,7 @@ impl Writer {
         while let Some(batch) = batches.try_next().await? {
             missing.add(table, &partitioner, &fitting.fit(&batch)?)?;
         }
-        self.node.ensure_partitions_at(table.id, schema_version, missing.in_order).await?;
+        self.node.ensure_partitions(table.id, schema_version, missing.in_order).await?;
         Ok(())
     }
 

@@ -314,7 +314,7 @@ impl Scheduler {
         given_up.extend(barred.iter().filter(|id| quarantine.is_overdue(id)).cloned());
         self.look_again = next.into_iter().chain(release).min().map(Into::into);
         let policy = PlacementPolicy { given_up, ..PlacementPolicy::default() };
-        if let Some(command) = placement::next_without(&self.state, &policy, &barred) {
+        if let Some(command) = placement::next(&self.state, &policy, &barred) {
             if let Command::Place { placements } = &command {
                 for (_, partition) in placements.iter().filter_map(|place| self.state.find_partition(place.partition)) {
                     context.oracle.places(partition, context.time);

@@ -108,7 +108,7 @@ impl Scheduler {
         if request.now_ms == 0 {
             request.now_ms = context.wall_ms;
         }
-        placement::stamp(&self.state, &mut request);
+        placement::stamp(&self.state, &mut request, 1);
         let Some((index, term)) = self.raft.propose(Arc::new(request), context.now) else { return false };
         self.written.insert(index, (term, id));
         true

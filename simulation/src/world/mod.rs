@@ -74,13 +74,8 @@ pub struct World {
 }
 
 impl World {
-    /// The world of a seed; with a trace of what happens, if it is wanted.
-    #[must_use]
-    pub fn new(seed: u64, traced: bool) -> Self {
-        Self::without(&[], seed, traced)
-    }
-
-    pub(crate) fn without(fences: &[Fence], seed: u64, traced: bool) -> Self {
+    /// The world of a seed, without the checks of `fences`; with a trace of what happens, if it is wanted.
+    pub(crate) fn new(fences: &[Fence], seed: u64, traced: bool) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let members = [1, 3, 3, 3, 5][rng.random_range(0..5)];
         let executors = rng.random_range(1..=4);

@@ -66,7 +66,7 @@ mod tests {
             let params = BTreeMap::from_iter(given.map(|given| (REPLICAS.to_owned(), given.to_owned())));
             let command = Command::CreateTable(Box::new(NewTable { params, ..new_table("t", 1, &[]) }));
             let mut request = Request { id: RequestId::new(), now_ms: 0, command };
-            placement::stamp_with(&cluster.0, &mut request, default);
+            placement::stamp(&cluster.0, &mut request, default);
             cluster.ok(request.command);
             let table = cluster.0.listed().next().unwrap();
             assert_eq!((table.replicas(), cluster.0.coverage(table, 0).copies), (expected, expected));

@@ -151,17 +151,12 @@ pub fn plan(state: &ClusterState, policy: &PlacementPolicy) -> PlacementPlan {
 }
 
 /// What the leader proposes next: owners for partitions that have none, then what [`replicas::repair`] finds.
+/// The `barred` executors get a replica only where writes would otherwise wait.
 #[must_use]
-pub fn next(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
-    next_without(state, policy, &BTreeSet::new())
-}
-
-/// As [`next`], but the `barred` executors get a replica only where writes would otherwise wait.
-#[must_use]
-pub fn next_without(state: &ClusterState, policy: &PlacementPolicy, barred: &BTreeSet<ExecutorId>) -> Option<Command> {
+pub fn next(state: &ClusterState, policy: &PlacementPolicy, barred: &BTreeSet<ExecutorId>) -> Option<Command> {
     let plan = plan(state, policy);
     if plan.is_empty() {
-        replicas::repair_without(state, policy, barred)
+        replicas::repair(state, policy, barred)
     } else {
         Some(Command::Place { placements: plan.placements })
     }
@@ -171,12 +166,7 @@ pub fn next_without(state: &ClusterState, policy: &PlacementPolicy, barred: &BTr
 ///
 /// A new table that has neither a source nor replicas to fall back on gets its durability from the cluster's object store, if
 /// there is one.
-pub fn stamp(state: &ClusterState, request: &mut Request) {
-    stamp_with(state, request, 1);
-}
-
-/// As [`stamp`], in a cluster with a default for `replicas`.
-pub fn stamp_with(state: &ClusterState, request: &mut Request, default_replicas: usize) {
+pub fn stamp(state: &ClusterState, request: &mut Request, default_replicas: usize) {
     stamp_command(state, &mut request.command, default_replicas);
 }
 

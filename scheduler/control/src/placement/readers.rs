@@ -22,29 +22,10 @@ pub struct ReadPreference {
 
 /// A serving owner for each partition of a table that has one, such that executors read about as many each. Tables that are
 /// bucketed alike and have the same owners get the same answer, so that their joins stay local.
+///
+/// `others` are the tables of the query. Executors that have `plan_key` are preferred, unless primaries are asked for.
 #[must_use]
 pub fn readers<'a>(
-    state: &'a ClusterState,
-    table: &Table,
-    preference: &ReadPreference,
-) -> BTreeMap<PartitionId, &'a Executor> {
-    readers_for(state, table, preference, None)
-}
-
-/// As [`readers`], preferring executors that have `plan_key`, unless primaries are asked for.
-#[must_use]
-pub fn readers_for<'a>(
-    state: &'a ClusterState,
-    table: &Table,
-    preference: &ReadPreference,
-    plan_key: Option<&str>,
-) -> BTreeMap<PartitionId, &'a Executor> {
-    readers_among(state, table, &Vec::from_iter(state.tables.values().cloned()), preference, plan_key)
-}
-
-/// As [`readers_for`], agreeing only with the `others` of one query.
-#[must_use]
-pub fn readers_among<'a>(
     state: &'a ClusterState,
     table: &Table,
     others: &[Arc<Table>],

@@ -9,15 +9,7 @@ use crate::state::{ClusterState, Command, MovePhase, NewMove, Partition, Relieve
 /// The next step, if one is needed: first what needs no copy (the lost go, the eligible come back, the surplus goes), then
 /// copies in the place of what is still missing.
 #[must_use]
-pub fn repair(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
-    repair_without(state, policy, &BTreeSet::new())
-}
-
-pub(super) fn repair_without(
-    state: &ClusterState,
-    policy: &PlacementPolicy,
-    barred: &BTreeSet<ExecutorId>,
-) -> Option<Command> {
+pub fn repair(state: &ClusterState, policy: &PlacementPolicy, barred: &BTreeSet<ExecutorId>) -> Option<Command> {
     let changes = state.tables.values().flat_map(|table| {
         let wanted = table.replicas();
         table.partitions.values().filter_map(move |partition| change(state, table, partition, wanted, barred))

@@ -20,7 +20,7 @@ use crate::state::{
 
 fn apply(state: &mut ClusterState, command: Command) -> Outcome {
     let mut request = Request { id: RequestId::new(), now_ms: 0, command };
-    stamp(state, &mut request);
+    stamp(state, &mut request, 1);
     let outcome = state.apply(request).outcome.unwrap();
     assert_eq!(violations(state), Vec::<String>::new());
     outcome
@@ -200,10 +200,10 @@ fn stamping_reads_nothing_but_state_and_request() {
     let request =
         Request { id: RequestId::new(), now_ms: 0, command: Command::CreateTable(Box::new(new_table("t", 7, &[]))) };
     let (mut one, mut two) = (request.clone(), request);
-    stamp(&state, &mut one);
-    stamp(&state, &mut two);
+    stamp(&state, &mut one, 1);
+    stamp(&state, &mut two, 1);
     assert_eq!(one, two);
-    stamp(&state, &mut two);
+    stamp(&state, &mut two, 1);
     assert_eq!(one, two);
     let Command::CreateTable(new) = one.command else { panic!() };
     assert_eq!(new.partitions[1], NewPartition { key: bucket(1), owners: vec![id("e1")] });

@@ -23,16 +23,9 @@ impl RaftNode {
     ///
     /// # Errors
     /// `NotFound`: the table is gone. `Unavailable`: a partition takes no writes, or the log cannot be reached. `Invalid`,
-    /// before any is created: the table would have too many.
-    pub async fn ensure_partitions(&self, table: TableId, keys: Vec<PartitionKey>) -> Result<Vec<Route>> {
-        self.ensure_partitions_at(table, None, keys).await
-    }
-
-    /// The same for keys that were computed at a `schema_version` of the table.
-    ///
-    /// # Errors
-    /// Also `StaleRoute` if it has another one: in another layout, the keys mean something else.
-    pub async fn ensure_partitions_at(
+    /// before any is created: the table would have too many. `StaleRoute`: the keys were computed at another
+    /// `schema_version`, so they may belong to another layout.
+    pub async fn ensure_partitions(
         &self,
         table: TableId,
         schema_version: Option<u64>,
@@ -63,15 +56,7 @@ impl RaftNode {
     ///
     /// # Errors
     /// Also [`Condition::ManyNewPartitions`]: the scheduler of the write is to count the keys of all streams first.
-    pub async fn ensure_few_partitions(&self, table: TableId, keys: Vec<PartitionKey>) -> Result<Vec<Route>> {
-        self.ensure_few_partitions_at(table, None, keys).await
-    }
-
-    /// The same for [`ensure_partitions_at`](Self::ensure_partitions_at).
-    ///
-    /// # Errors
-    /// As these.
-    pub async fn ensure_few_partitions_at(
+    pub async fn ensure_few_partitions(
         &self,
         table: TableId,
         schema_version: Option<u64>,
@@ -87,7 +72,7 @@ impl RaftNode {
                 return Err(Error::invalid(text).with(Condition::ManyNewPartitions));
             }
         }
-        self.ensure_partitions_at(table, schema_version, keys).await
+        self.ensure_partitions(table, schema_version, keys).await
     }
 }
 

@@ -123,7 +123,7 @@ impl Scheduler for SchedulerService {
                 })
             })
             .collect::<Result<Vec<PartitionKey>, AnchoError>>()?;
-        let routes = self.node.ensure_few_partitions_at(table, schema_version, keys).await?;
+        let routes = self.node.ensure_few_partitions(table, schema_version, keys).await?;
         Ok(Response::new(EnsurePartitionsReply { routes: routes.iter().map(Route::to_proto).collect() }))
     }
 

@@ -30,27 +30,17 @@ use super::{
 impl RaftNode {
     /// Opens the data directory and takes part in the group that it belongs to, or forms one.
     ///
+    /// With `join`, a node that is no member forms no group: it waits until the cluster of the scheduler at that URL adds
+    /// it. A member ignores `join`.
+    ///
     /// Returns before the group is formed or a leader known: the peers reach this node only once the caller serves
     /// [`SchedulerService`](super::SchedulerService). [`RaftNode::wait_ready`] waits for both.
     ///
     /// # Errors
     /// The settings or the directory contradict each other or what a peer reports; the directory was wiped while its
     /// node is a member of a formed group; the directory cannot be used.
-    pub async fn start(options: RaftOptions) -> Result<Self> {
-        Self::start_or_join(options, None).await
-    }
-
-    /// As [`RaftNode::start`]. With `join`, a node that is no member forms no group: it waits until the cluster of the
-    /// scheduler at that URL adds it. A member ignores `join`.
-    ///
-    /// # Errors
-    /// As for [`RaftNode::start`].
-    pub async fn start_or_join(options: RaftOptions, join: Option<String>) -> Result<Self> {
-        Self::starting(options, join).await
-    }
-
     // An `async fn` is compiled in each crate that awaits it, this one with all of openraft. A boxed one is compiled here.
-    fn starting(options: RaftOptions, join: Option<String>) -> BoxFuture<'static, Result<Self>> {
+    pub fn start(options: RaftOptions, join: Option<String>) -> BoxFuture<'static, Result<Self>> {
         Box::pin(Self::open_and_take_part(options, join))
     }
 

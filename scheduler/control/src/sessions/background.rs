@@ -113,7 +113,7 @@ pub(super) async fn place(inner: Arc<Inner>, term: u64) {
 }
 
 fn next_placement(state: &ClusterState, policy: &PlacementPolicy, barred: &BTreeSet<ExecutorId>) -> Option<Command> {
-    placement::next_without(state, policy, barred).inspect(|command| match command {
+    placement::next(state, policy, barred).inspect(|command| match command {
         Command::Place { placements } => tracing::info!(partitions = placements.len(), "placing partitions"),
         Command::ChangeReplicas { changes } => tracing::info!(partitions = changes.len(), "changing sets of replicas"),
         Command::StartMoves { moves } => tracing::info!(partitions = moves.len(), "rebuilding replicas"),

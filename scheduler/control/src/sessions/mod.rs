@@ -15,7 +15,7 @@
 //! before it gives anyone up. An acknowledgement lets an executor serve on, so it is given only by a leader that a
 //! majority confirms after the beat arrived: a leader that is cut off cannot keep executors serving.
 //!
-//! [`SessionManager::run`] also drives the background duties: the leader marks silent executors down, places
+//! [`SessionManager::start`] also starts the background duties: the leader marks silent executors down, places
 //! partitions that have no owner ([`crate::placement`]), moves others and gives up loads of tables that nobody carries on,
 //! every scheduler checks its state's invariants.
 //!
@@ -37,7 +37,7 @@ pub mod scale;
 mod session;
 pub mod stored;
 mod suspicions;
-pub mod wait;
+mod wait;
 
 #[cfg(test)]
 mod tests;
@@ -66,7 +66,7 @@ use crate::{
     state::{Command, Request},
 };
 
-pub use self::wait::{WaitError, hindrance, unserved, wait_served, wait_until};
+pub use self::wait::{WaitError, hindrance, loading_primary, unserved, wait_loaded, wait_served, wait_until};
 
 /// Settings of the sessions.
 #[derive(Debug, Clone)]
@@ -142,14 +142,6 @@ impl SessionManager {
         let (quarantine, suspected) = (Arc::default(), Notify::new());
         let inner = Inner { raft, options, ledger, fanout, copies, copied, quarantine, suspected, stop };
         Self { inner: Arc::new(inner) }
-    }
-
-    /// Works off the background duties until the manager's token is cancelled.
-    pub async fn run(&self) {
-        let stop = self.inner.stop.child_token();
-        let _guard = stop.clone().drop_guard();
-        self.start(&self.inner.raft.duties().scope(stop.clone()));
-        stop.cancelled().await;
     }
 
     /// Starts the duties of the control plane.

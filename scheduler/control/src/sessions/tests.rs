@@ -53,8 +53,8 @@ impl Leader {
     }
 
     async fn of(options: RaftOptions, dir: TempDir) -> Self {
-        let raft = RaftNode::start(options).await.unwrap();
-        raft.set_stamper(Arc::new(placement::stamp));
+        let raft = RaftNode::start(options, None).await.unwrap();
+        raft.set_stamper(Arc::new(|state, request| placement::stamp(state, request, 1)));
         let stop = CancellationToken::new();
         let options = SessionOptions {
             ttl: TTL,
@@ -64,8 +64,7 @@ impl Leader {
             ..SessionOptions::default()
         };
         let manager = SessionManager::new(raft.clone(), options, stop.clone());
-        let running = manager.clone();
-        tokio::spawn(async move { running.run().await });
+        manager.start(&raft.duties().scope(stop.clone()));
         Self { raft, manager, stop, _dir: dir }
     }
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_control::{
     placement::{
         compute_groups::GroupReaders,
-        readers::{ReadPreference, readers_among},
+        readers::{ReadPreference, readers},
     },
     sessions::unserved,
     state::{ClusterState, Executor, Partition, Table},
@@ -117,7 +117,7 @@ impl Topology {
             let partitions = partitions.iter().map(|partition| (partition.id, Partition::clone(partition))).collect();
             Table { partitions, ..table.clone() }
         });
-        readers_among(&self.state, few.as_ref().unwrap_or(table), others, &self.preference, Some(&plan_key()))
+        readers(&self.state, few.as_ref().unwrap_or(table), others, &self.preference, Some(&plan_key()))
     }
 
     /// The executors of no group that are up and have another plan key. They must get no plan.

@@ -6,7 +6,7 @@ use std::{
 };
 
 use ancho_control::{
-    sessions::{unserved, wait::loading_primary},
+    sessions::{loading_primary, unserved},
     state::{ClusterState, Executor, ReadVersions, StagedPart, Table, TableName, ViewRead},
 };
 use ancho_core::{

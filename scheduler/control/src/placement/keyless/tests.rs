@@ -32,7 +32,7 @@ fn apply(cluster: &mut Cluster, change: RelayoutChange) {
     let command = Command::Relayout(Box::new(change));
     assert_eq!(command.since(), ClusterVersion::V4);
     let mut request = Request { id: ancho_core::ids::RequestId::new(), now_ms: 0, command };
-    stamp(&cluster.0, &mut request);
+    stamp(&cluster.0, &mut request, 1);
     cluster.ok(request.command);
 }
 

@@ -47,12 +47,12 @@ fn a_dropped_primary_commits_nothing_and_returns_only_when_released_or_needed() 
     cluster.ok(decide(&cluster, &["a"]).unwrap());
     cluster.refused(write(table, WriteId::new(), vec![staged]));
     let (policy, barred) = (PlacementPolicy::default(), BTreeSet::from([id("a")]));
-    assert!(placement::next_without(&cluster.0, &policy, &barred).is_none());
+    assert!(placement::next(&cluster.0, &policy, &barred).is_none());
     cluster.load_all();
-    assert!(placement::next_without(&cluster.0, &policy, &barred).is_none());
-    assert!(placement::next(&cluster.0, &policy).is_some());
+    assert!(placement::next(&cluster.0, &policy, &barred).is_none());
+    assert!(placement::next(&cluster.0, &policy, &Default::default()).is_some());
     cluster.ok(Command::ExecutorDown { executor: id("b"), incarnation: "1".into() });
-    cluster.ok(placement::next_without(&cluster.0, &policy, &barred).unwrap());
+    cluster.ok(placement::next(&cluster.0, &policy, &barred).unwrap());
     assert_eq!(cluster.partition(table, 0).owners, [id("c"), id("a")]);
 }
 
@@ -74,9 +74,9 @@ fn a_spare_gets_a_copy_once_the_suspect_is_overdue() {
     cluster.load_all();
     cluster.ok(write(table, WriteId::new(), vec![cluster.replicated(table, 0)]));
     let barred = BTreeSet::from([id("a")]);
-    assert!(placement::next_without(&cluster.0, &PlacementPolicy::default(), &barred).is_none());
+    assert!(placement::next(&cluster.0, &PlacementPolicy::default(), &barred).is_none());
     let policy = PlacementPolicy { given_up: barred.clone(), ..PlacementPolicy::default() };
-    cluster.ok(placement::next_without(&cluster.0, &policy, &barred).unwrap());
+    cluster.ok(placement::next(&cluster.0, &policy, &barred).unwrap());
     assert_eq!(cluster.finish_moves(), [id("d")]);
 }
 
@@ -109,7 +109,7 @@ fn a_full_disk_is_barred_until_it_has_space_and_a_spare_takes_its_place() {
     let later = now + Duration::from_secs(60);
     let (barred, release) = quarantine.barred(&cluster.0, later);
     assert_eq!((&barred, release), (&BTreeSet::from([id("a")]), None));
-    cluster.ok(placement::next_without(&cluster.0, &policy, &barred).unwrap());
+    cluster.ok(placement::next(&cluster.0, &policy, &barred).unwrap());
     assert_eq!(cluster.finish_moves(), [id("d")]);
     cluster.0.rooms.clear();
     assert!(quarantine.barred(&cluster.0, later).0.is_empty());

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use crate::{
     placement::{
         self, PlacementPolicy,
-        readers::{ReadPreference, readers, readers_among},
+        readers::{ReadPreference, readers},
     },
     state::{testing::*, *},
 };
@@ -20,7 +20,7 @@ impl Cluster {
         table.partitions.iter_mut().for_each(|partition| partition.owners.clear());
         table.params = BTreeMap::from([(option.to_owned(), value.to_owned())]);
         let mut request = Request { id: RequestId::new(), now_ms: 0, command: Command::CreateTable(Box::new(table)) };
-        placement::stamp(&self.0, &mut request);
+        placement::stamp(&self.0, &mut request, 1);
         self.ok(request.command);
         self.load_all();
         self.0.table(&TableName::public(name)).unwrap().id
@@ -57,7 +57,7 @@ fn a_partition_that_seems_too_large_is_still_drained_and_replicated() {
 
     let stored = std::sync::Arc::make_mut(cluster.0.tables.get_mut(&table).unwrap());
     stored.params.insert("replicas".into(), "2".into());
-    let repair = placement::replicas::repair(&cluster.0, &PlacementPolicy::default());
+    let repair = placement::replicas::repair(&cluster.0, &PlacementPolicy::default(), &BTreeSet::new());
     assert!(matches!(repair, Some(Command::StartMoves { .. })), "{repair:?}");
 }
 
@@ -103,7 +103,8 @@ fn reads_go_round_and_keep_tables_that_are_bucketed_alike_together() {
     let mut cluster = Cluster::with_executors(&["a", "b", "c"]);
     let read = |cluster: &Cluster, table: TableId, turn: usize| -> Vec<ExecutorId> {
         let preference = ReadPreference { turn, ..ReadPreference::default() };
-        readers(&cluster.0, &cluster.0.tables[&table], &preference).values().map(|e| e.id.clone()).collect()
+        let all = Vec::from_iter(cluster.0.tables.values().cloned());
+        readers(&cluster.0, &cluster.0.tables[&table], &all, &preference, None).values().map(|e| e.id.clone()).collect()
     };
     let (t, u) = (cluster.table_with("t", 6, ("replicas", "2")), cluster.table_with("u", 6, ("replicas", "3")));
     assert_ne!(read(&cluster, t, 0), read(&cluster, t, 1));
@@ -120,7 +121,7 @@ fn only_the_tables_of_a_query_limit_its_replicas() {
         let query = tables.map(|table| std::sync::Arc::clone(&cluster.0.tables[&table]));
         let preference = ReadPreference { turn, ..ReadPreference::default() };
         query.each_ref().map(|table| {
-            let chosen = readers_among(&cluster.0, table, &query, &preference, None);
+            let chosen = readers(&cluster.0, table, &query, &preference, None);
             chosen.values().map(|e| e.id.0.clone()).collect::<String>()
         })
     };
@@ -145,7 +146,7 @@ fn primaries_become_even_after_a_failover() {
     for event in [Command::ExecutorDown { executor: id("a"), incarnation: "1".into() }, register("a", "again")] {
         assert_eq!(placement::primaries::even_out(&cluster.0, &policy), None);
         cluster.ok(event);
-        cluster.ok(placement::next(&cluster.0, &policy).unwrap());
+        cluster.ok(placement::next(&cluster.0, &policy, &Default::default()).unwrap());
         assert_eq!(placement::primaries::even_out(&cluster.0, &policy), None, "not all replicas serve");
         cluster.load_all();
     }
@@ -175,7 +176,7 @@ proptest! {
                 0 => drop(cluster.ok(Command::ExecutorDown { incarnation: cluster.incarnation(&executor), executor })),
                 1 => drop(cluster.ok(register(NAMES[who], "again"))),
                 2 => cluster.load_all(),
-                3 => decided = placement::replicas::repair(&cluster.0, &PlacementPolicy::default()),
+                3 => decided = placement::replicas::repair(&cluster.0, &PlacementPolicy::default(), &BTreeSet::new()),
                 4 => drop(decided.take().map(|command| cluster.ok(command))),
                 5 => complete.extend(cluster.finish_moves()),
                 _ => {

@@ -43,7 +43,7 @@ impl Cluster {
         let (policy, mut copies) = (PlacementPolicy::default(), 0);
         for _ in 0..40 {
             self.load_all();
-            let command = placement::next(&self.0, &policy).or_else(|| {
+            let command = placement::next(&self.0, &policy, &Default::default()).or_else(|| {
                 let plan = moves::due(&self.0, &policy);
                 if plan.is_empty() { primaries::even_out(&self.0, &policy) } else { Some(plan.into_command()) }
             });

@@ -116,7 +116,7 @@ impl Group {
     fn launch(&self, id: u64, options: RaftOptions, join: Option<String>) -> Result<(), Error> {
         let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("runtime");
         let started = runtime.block_on(async {
-            let node = RaftNode::start_or_join(options, join).await?;
+            let node = RaftNode::start(options, join).await?;
             let listener = bind(self.addresses[&id]).await;
             let service = SchedulerService::new(node.clone(), Arc::new(NoSessions)).into_server();
             tokio::spawn(Server::builder().add_service(service).serve_with_incoming(TcpListenerStream::new(listener)));

@@ -179,7 +179,7 @@ impl Leader {
     /// Chooses the owners of a new table, without creating it. Answers how many partitions got all of theirs.
     pub(super) fn place_new(&self, buckets: usize, replicas: usize) -> usize {
         let mut request = request(creation("new", buckets, replicas));
-        placement::stamp(&self.state, &mut request);
+        placement::stamp(&self.state, &mut request, 1);
         let Command::CreateTable(table) = request.command else { return 0 };
         table.partitions.iter().filter(|partition| partition.owners.len() == replicas).count()
     }
@@ -205,7 +205,7 @@ impl Leader {
     fn place(&mut self, policy: &PlacementPolicy) -> Result<()> {
         for _ in 0..MOST_ROUNDS {
             self.settle()?;
-            let Some(command) = placement::next(&self.state, policy) else { return Ok(()) };
+            let Some(command) = placement::next(&self.state, policy, &Default::default()) else { return Ok(()) };
             self.apply(command)?;
         }
         Err(Error::internal("placement does not come to an end"))
@@ -214,7 +214,7 @@ impl Leader {
     /// Applies an entry while the former state is still shared, and shows the new one to the sessions that it concerns.
     pub(super) fn apply(&mut self, command: Command) -> Result<()> {
         let mut request = request(command);
-        placement::stamp(&self.state, &mut request);
+        placement::stamp(&self.state, &mut request, 1);
         let bytes = serde_json::to_vec(&request).map_or(0, |json| json.len());
         self.cost.entries += 1;
         self.cost.largest_entry_bytes = self.cost.largest_entry_bytes.max(bytes);
