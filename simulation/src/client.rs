@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ancho_control::state::TableName;
 use ancho_core::ids::PartitionId;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::{
     context::{Context, Timer},

@@ -2,7 +2,7 @@
 use std::time::{Duration, Instant};
 
 use ancho_core::{ids::PartitionId, snapshot::StoredObject};
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 use uuid::Uuid;
 
 use crate::{

@@ -1,7 +1,7 @@
 //! What goes wrong in a run, drawn from its seed.
 use std::time::Duration;
 
-use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 
 use crate::message::Node;
 

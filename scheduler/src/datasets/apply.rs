@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, Dataset, NewTable, ObjectChange, Table, TableName, alter::adjusted},
+    state::{ClusterState, Command, Dataset, NewTable, ObjectChange, Table, TableName, adjusted},
 };
 use ancho_core::{
     alter::visible,

@@ -1,7 +1,7 @@
 //! `ALTER TABLE … CLUSTER BY (…)`: sets the clustering in place of any other order, and rewrites the table's files in it.
 use std::collections::BTreeMap;
 
-use ancho_control::state::{Table, TableName, alter::adjusted};
+use ancho_control::state::{Table, TableName, adjusted};
 use ancho_core::{
     error::{Error, Result},
     table_options::{CLUSTER_BY, OptionSpec, SORT_COLUMNS, SORT_COLUMNS_ORIGIN},

@@ -7,7 +7,7 @@ use ancho_executor::{
     session::{Reporter, Unacknowledged},
 };
 use ancho_proto::v1::{self, session_up::Body};
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Executor, is_end};
 use crate::{

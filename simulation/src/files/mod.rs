@@ -28,7 +28,7 @@ use ancho_core::{
 };
 use futures::FutureExt;
 use object_store::{memory::InMemory, path::Path};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use uuid::Uuid;
 
 use self::{

@@ -18,7 +18,7 @@ use ancho_core::{
 };
 use async_trait::async_trait;
 use futures::{FutureExt, StreamExt, channel::oneshot, future::BoxFuture, stream};
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Env, File, Files, Leader, folder_of, key_of};
 use crate::{clock::Time, fence::Fence};

@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use ancho_core::ids::PartitionId;
 use ancho_executor::host::disk_cache::plan::{CachedFile, Candidate, plan};
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 use uuid::Uuid;
 
 use super::{Env, Files, journals};

@@ -9,7 +9,7 @@ use std::{
 };
 
 use ancho_control::state::{ClusterState, Request};
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 pub use self::stored::{Entry, Saved, Stored};
 

@@ -9,7 +9,7 @@ use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::PartitionId,
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 
 use super::{
     AfterIndex, Scheduler, Then, Waiting,

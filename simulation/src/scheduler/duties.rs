@@ -3,7 +3,7 @@ use std::sync::{Arc, LazyLock};
 
 use ancho_control::state::{Command, Dataset, TableName};
 use ancho_core::spec::ClusterSpec;
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 
 use super::{Scheduler, Then, statement::new_table, write::Job};
 use crate::context::Context;

@@ -9,7 +9,7 @@ use ancho_core::{
     ids::{ExecutorId, PartitionId},
     release::{ClusterVersion, Release},
 };
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 use tokio::time::Instant as WatchInstant;
 
 use super::{Scheduler, Then};
@@ -96,7 +96,7 @@ impl Scheduler {
             self.state.tables.values().flat_map(|t| t.partitions.values().map(|p| (p.id, p.epoch))).collect();
         let count = context.rng.random_range(1..=4);
         let moves: Vec<NewMove> = all
-            .choose_multiple(context.rng, count)
+            .sample(context.rng, count)
             .map(|(partition, epoch)| NewMove {
                 relieves: Default::default(),
                 partition: *partition,

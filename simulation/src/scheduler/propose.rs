@@ -7,7 +7,7 @@ use ancho_control::{
     state::{ClusterState, Command, Request, Response},
 };
 use ancho_core::ids::{ExecutorId, RequestId};
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Scheduler, Waiting};
 use crate::{

@@ -11,7 +11,7 @@ use ancho_core::{
         change::{ATTEMPTS, Change, Step, step},
     },
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 use uuid::Uuid;
 
 use super::{

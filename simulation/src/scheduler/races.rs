@@ -6,7 +6,7 @@ use ancho_core::{
 };
 use arrow::datatypes::{DataType, Field};
 use rand::{
-    Rng,
+    RngExt,
     seq::{IndexedRandom, IteratorRandom},
 };
 

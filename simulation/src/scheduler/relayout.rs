@@ -7,7 +7,7 @@ use ancho_control::state::{
     relayout::{RelayoutChange, RelayoutStep},
 };
 use ancho_core::{ids::TableId, partition::PartitionSpec};
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 
 use super::{
     Scheduler, Then,

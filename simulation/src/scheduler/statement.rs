@@ -14,7 +14,7 @@ use ancho_core::{
     release::ClusterVersion,
 };
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema};
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 
 use super::{
     AfterIndex, Scheduler, Then, Waiting,

@@ -9,7 +9,7 @@ use ancho_control::placement::{
     failover::{Cause, Quarantine, Suspicion, drop_replicas},
 };
 use ancho_core::ids::ExecutorId;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Scheduler, Then};
 use crate::{context::Context, settings::OPERATOR_UNTIL};

@@ -15,7 +15,7 @@ use ancho_core::{
     ids::{PartitionId, TableId, WriteId},
     release::ClusterVersion,
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 
 use super::statement::{route, unplaced};
 use crate::{

@@ -12,7 +12,7 @@ use std::{
 };
 
 use ancho_core::{ids::ExecutorId, release::ClusterVersion};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use self::event::{Due, Event};
 use crate::{

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use ancho_control::placement::departures;
 use ancho_core::ids::ExecutorId;
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 
 use super::{Running, World, event::Event};
 use crate::{

@@ -10,7 +10,7 @@ mod command;
 
 mod aborted;
 mod access;
-pub mod alter;
+mod alter;
 mod apply;
 mod backups;
 mod catalog;
@@ -89,7 +89,7 @@ pub(crate) mod tests;
 
 pub use access::Access;
 pub use access::AccessVersion;
-pub use alter::{Alteration, fixed_difference};
+pub use alter::{Alteration, adjusted, fixed_difference, keeps_values};
 pub use backups::{BackupChange, Coverage, JournalMode, NewBackup, Restores};
 pub use catalog::{Catalog, CatalogChange};
 pub use changes::TableChange;

@@ -1,5 +1,5 @@
 //! `ALTER TABLE … SET (option = value)`.
-use ancho_control::state::{Command, Table, alter::adjusted};
+use ancho_control::state::{Command, Table, adjusted};
 use ancho_core::{
     error::{Error, Result},
     table_options::{Alter, OptionSpec, check_table_option},

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ancho_control::state::{
     ClusterState, Command, ConstraintKind, GenerationChange, KEY_NAME, Table,
-    alter::keeps_values,
     details::{Details, IndexForm},
+    keeps_values,
 };
 use ancho_core::{
     alter::{ColumnChange, check_visible_name},

@@ -128,7 +128,7 @@ fn generation_after(table: &Table, change: &ColumnChange) -> Result<Generation> 
     let reader = all.expressions.iter().find(|(_, generated)| generated.columns.contains(&name));
     if let (ColumnChange::Drop { .. } | ColumnChange::Widen { .. } | ColumnChange::Redeclare { .. }, Some((reader, _))) =
         (change, reader)
-        && !ancho_control::state::alter::keeps_values(&table.schema.0, change)
+        && !ancho_control::state::keeps_values(&table.schema.0, change)
     {
         let error = Error::invalid(format!(
             "column {name} of table {} is used by the generated column {reader}; drop that or its expression first",

@@ -2,8 +2,7 @@
 use std::ops::ControlFlow;
 
 use ancho_control::state::{
-    ClusterState, Command, ConstraintChange, Table, TableName,
-    alter::adjusted,
+    ClusterState, Command, ConstraintChange, Table, TableName, adjusted,
     details::{BTREE, Expression, IndexForm, Key, METHODS},
     lookup::existing,
 };
