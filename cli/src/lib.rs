@@ -33,10 +33,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::Parser;
 
-use crate::{
-    commands::{AnyCommand, Command},
-    logging::LogFormat,
-};
+use crate::{commands::Command, logging::LogFormat};
 
 /// Stack of every thread that may plan a query: planning recurses with the depth of the statement.
 const STACK_BYTES: usize = 16 * 1024 * 1024;
@@ -52,7 +49,7 @@ pub struct Cli {
     #[arg(long, global = true, value_name = "FILTER", env = "RUST_LOG", display_order = 901)]
     log: Option<String>,
     #[command(subcommand)]
-    command: AnyCommand,
+    command: Command,
 }
 
 pub use allocator::Allocator;
@@ -61,7 +58,7 @@ pub use allocator::Allocator;
 pub fn main() -> ExitCode {
     allocator::configure();
     let cli = Cli::parse();
-    if let Some(Command::Executor(args)) = cli.command.released() {
+    if let Command::Executor(args) = &cli.command {
         allocator::fit(args.memory());
         allocator::prefault(args.memory(), args.data_dir.clone());
     }
@@ -82,7 +79,7 @@ fn worker_threads() -> usize {
 }
 
 fn run(cli: Cli) -> anyhow::Result<()> {
-    logging::start(cli.log_format, cli.log.as_deref(), cli.command.released().map_or("warn", Command::default_log))?;
+    logging::start(cli.log_format, cli.log.as_deref(), cli.command.default_log())?;
     if let Err(error) = ancho_core::machine::raise_descriptor_limit() {
         tracing::warn!(%error, "the limit of open files stays as it is");
     }
@@ -94,7 +91,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         .thread_name("ancho")
         .build()
         .context("start the runtime")?;
-    let result = runtime.block_on(cli.command.run());
+    let result = runtime.block_on(Box::pin(cli.command.run()));
     // A blocking read of the terminal or of a pipe must not hold up the end.
     runtime.shutdown_background();
     result

@@ -12,7 +12,6 @@ pub mod datasets;
 pub mod demo;
 pub mod down;
 pub mod executor;
-mod extended;
 mod follow;
 pub mod import;
 mod otlp_flags;
@@ -32,11 +31,9 @@ mod version;
 
 use clap::Subcommand;
 
-use self::extended::Extended;
-
 /// What to do.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Run a scheduler: joins or forms its group, and serves clients
     Scheduler(scheduler::Args),
     /// Run an executor: holds partitions and serves fragments of queries
@@ -86,31 +83,10 @@ pub enum Command {
     },
     /// Print the completion script for a shell
     Completions(completions::Args),
-}
-
-/// All commands. [`Command`] is released, so it gets no new variant.
-#[derive(Debug, Subcommand)]
-pub(crate) enum AnyCommand {
-    #[command(flatten)]
-    Released(Extended),
     /// Copy all tables of a PostgreSQL, MySQL or MongoDB database, or a Kafka topic, and keep them up to date
     Follow(Box<follow::Args>),
     /// Show the databases that are followed, and the status of their tables
     Catalogs(Box<catalogs::Args>),
-}
-
-impl AnyCommand {
-    pub(crate) fn released(&self) -> Option<&Command> {
-        if let Self::Released(Extended::Released(command)) = self { Some(command.as_ref()) } else { None }
-    }
-
-    pub(crate) async fn run(self) -> anyhow::Result<()> {
-        match self {
-            Self::Released(command) => Box::pin(command.run()).await,
-            Self::Follow(args) => Box::pin(follow::run(*args)).await,
-            Self::Catalogs(args) => Box::pin(catalogs::run(*args)).await,
-        }
-    }
 }
 
 impl Command {
@@ -132,7 +108,7 @@ impl Command {
     ///
     /// # Errors
     /// What went wrong, to be shown to the user.
-    pub async fn run(self) -> anyhow::Result<()> {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
         match self {
             Self::Scheduler(args) => scheduler::run(args).await,
             Self::Executor(args) => executor::run(args).await,
@@ -155,6 +131,8 @@ impl Command {
             Self::Snapshot(command) => snapshot::run(command).await,
             Self::Tls(command) => tls::run(command),
             Self::Completions(args) => completions::run(&args),
+            Self::Follow(args) => Box::pin(follow::run(*args)).await,
+            Self::Catalogs(args) => Box::pin(catalogs::run(*args)).await,
             #[cfg(not(feature = "no-bench"))]
             Self::Bench(command) => bench::run(command).await,
             #[cfg(feature = "no-bench")]

@@ -82,11 +82,6 @@ pub enum BenchCommand {
     Partitions(partitions::Args),
     /// The cluster state, placement and heartbeats with 200 simulated executors and 100,000 partitions
     Control(control::Args),
-}
-
-// `BenchCommand` is released, so it gets no new variant. A doc comment here would replace the help of `ancho bench`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum AddedBenchmark {
     /// Short queries with fresh literals beside DuckDB, and beside long queries, an import and a shortage of memory
     Dashboard(dashboard::Args),
     /// Queries during scattered writes, deletes by key and updates of one column, beside DuckDB
@@ -97,19 +92,6 @@ pub(crate) enum AddedBenchmark {
     Schema(schema::Args),
     /// JSON paths beside plain columns and ClickHouse, Kafka topics, and refreshes of views after small changes
     Pipeline(pipeline::Args),
-}
-
-impl AddedBenchmark {
-    pub(super) async fn run(self) -> anyhow::Result<()> {
-        warn_if_unoptimised();
-        match self {
-            Self::Dashboard(args) => Box::pin(dashboard::run(args)).await,
-            Self::Aged(args) => Box::pin(aged::run(args)).await,
-            Self::Store(args) => Box::pin(store::run(args)).await,
-            Self::Schema(args) => Box::pin(schema::run(args)).await,
-            Self::Pipeline(args) => Box::pin(pipeline::run(args)).await,
-        }
-    }
 }
 
 /// Systems to run the same queries on.
@@ -168,6 +150,11 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
         BenchCommand::Short(args) => Box::pin(short::run(args)).await,
         BenchCommand::Partitions(args) => Box::pin(partitions::run(args)).await,
         BenchCommand::Control(args) => control::run(args).await,
+        BenchCommand::Dashboard(args) => Box::pin(dashboard::run(args)).await,
+        BenchCommand::Aged(args) => Box::pin(aged::run(args)).await,
+        BenchCommand::Store(args) => Box::pin(store::run(args)).await,
+        BenchCommand::Schema(args) => Box::pin(schema::run(args)).await,
+        BenchCommand::Pipeline(args) => Box::pin(pipeline::run(args)).await,
         BenchCommand::Storage(args) => {
             let dir = args.output.dir()?;
             Box::pin(storage::run(args, &dir)).await
