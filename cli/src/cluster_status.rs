@@ -1,4 +1,7 @@
 //! The reply of the action `ancho.cluster_status`. Fields that a newer server adds are passed over.
+use std::collections::BTreeMap;
+
+use ancho_core::disk::Disk;
 use serde::Deserialize;
 
 /// A cluster at a moment, as one scheduler sees it.
@@ -25,6 +28,13 @@ pub struct ClusterStatus {
     /// Partitions that nobody serves.
     #[serde(default)]
     pub unserved: Vec<Unserved>,
+    /// Where the catalog is stored.
+    pub store: Option<String>,
+    #[serde(default)]
+    pub catalog_at_risk: bool,
+    /// By table, the bytes that executors read from the store.
+    #[serde(default)]
+    pub store_only_bytes: BTreeMap<String, u64>,
 }
 
 /// A partition that nobody serves.
@@ -77,6 +87,7 @@ pub struct SchedulerStatus {
     /// Whether the answering scheduler can talk to it.
     #[serde(default)]
     pub reachable: bool,
+    pub disk: Option<Disk>,
 }
 
 /// An executor.
@@ -103,6 +114,13 @@ pub struct ExecutorStatus {
     /// Streams per task it offers.
     #[serde(default)]
     pub streams: u64,
+    pub name: Option<String>,
+    pub disk: Option<Disk>,
+    #[serde(default)]
+    pub zone: String,
+    pub compute_group: Option<String>,
+    /// Set if it is slow or unreachable.
+    pub problem: Option<String>,
 }
 
 /// A table.
@@ -125,6 +143,21 @@ pub struct TableStatus {
     /// Grows with every commit.
     #[serde(default)]
     pub version: u64,
+    pub protection: Option<Protection>,
+    /// The zones whose loss would take some of its partitions.
+    #[serde(default)]
+    pub critical_zones: Vec<String>,
+}
+
+/// What a lost disk, or the loss of all nodes, would cost a table.
+#[derive(Debug, Clone, Deserialize)]
+pub struct Protection {
+    pub copies: u64,
+    pub journal: String,
+    pub lag_ms: Option<u64>,
+    pub restores: String,
+    pub restorable_rows: u64,
+    pub advice: Option<String>,
 }
 
 impl ClusterStatus {

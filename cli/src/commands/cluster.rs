@@ -1,5 +1,4 @@
 //! `ancho cluster …`: schedulers, executors, tables and moves at a moment; executors emptied and forgotten, partitions moved.
-mod details;
 mod disks;
 mod groups;
 mod protection;
@@ -15,7 +14,6 @@ use std::io::{self, Write};
 use clap::Subcommand;
 use serde::{Deserialize, de::DeserializeOwned};
 
-use self::details::Details;
 use crate::{
     cluster_status::ClusterStatus,
     commands::connect_args::ConnectArgs,
@@ -187,19 +185,21 @@ async fn status(args: StatusArgs) -> anyhow::Result<()> {
         writeln!(out, "{}", serde_json::to_string_pretty(&value)?)?;
         return Ok(());
     }
-    let details: Details = parse_reply(&reply)?;
-    print(&parse_reply(&reply)?, &details, &mut out)?;
-    disks::print(&details, &mut out)?;
-    zones::print(&details, &mut out)?;
-    groups::print(&details, &mut out)?;
-    protection::print(&details, &mut out)?;
-    for line in details.problems() {
-        writeln!(out, "{line}")?;
+    let status: ClusterStatus = parse_reply(&reply)?;
+    print(&status, &mut out)?;
+    disks::print(&status, &mut out)?;
+    zones::print(&status, &mut out)?;
+    groups::print(&status, &mut out)?;
+    protection::print(&status, &mut out)?;
+    for executor in &status.executors {
+        if let Some(problem) = &executor.problem {
+            writeln!(out, "AVOIDED: executor {} is {problem}", executor.url)?;
+        }
     }
     Ok(())
 }
 
-fn print(status: &ClusterStatus, details: &Details, out: &mut dyn Write) -> anyhow::Result<()> {
+fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
     writeln!(out, "cluster {}", if status.cluster_id.is_empty() { "(not formed yet)" } else { &status.cluster_id })?;
     if let Some(problem) = &status.problem {
         writeln!(out, "NO LEADER: {problem}")?;
@@ -235,7 +235,7 @@ fn print(status: &ClusterStatus, details: &Details, out: &mut dyn Write) -> anyh
             size(e.bytes),
             e.streams.to_string(),
             e.version.clone(),
-            escaped(details.name(&e.id).unwrap_or("-")).into_owned(),
+            escaped(e.name.as_deref().unwrap_or("-")).into_owned(),
         ]);
     }
     align_right(&mut executors, &[3, 4, 5]);

@@ -1,13 +1,15 @@
 //! The disks of the nodes, in `ancho cluster status`.
 use std::io::Write;
 
-use super::details::Details;
-use crate::output::{align_right, size, table};
+use crate::{
+    cluster_status::ClusterStatus,
+    output::{align_right, size, table},
+};
 
 /// Prints the disks that the nodes report, and a line for each full one.
-pub(super) fn print(details: &Details, out: &mut dyn Write) -> anyhow::Result<()> {
-    let schedulers = details.schedulers.iter().map(|node| ("scheduler", &node.url, &node.disk));
-    let executors = details.executors.iter().map(|node| ("executor", &node.url, &node.disk));
+pub(super) fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
+    let schedulers = status.schedulers.iter().map(|node| ("scheduler", &node.url, &node.disk));
+    let executors = status.executors.iter().map(|node| ("executor", &node.url, &node.disk));
     let (mut rows, mut warnings) = (table(&["disk of", "url", "free", "size", "state"]), Vec::new());
     for (role, url, disk) in schedulers.chain(executors) {
         let Some(disk) = disk else { continue };

@@ -1,13 +1,15 @@
 //! The compute groups in `ancho cluster status`.
 use std::{collections::BTreeMap, io::Write};
 
-use super::details::Details;
-use crate::output::{escaped, table};
+use crate::{
+    cluster_status::ClusterStatus,
+    output::{escaped, table},
+};
 
 /// Prints nothing unless an executor is in a group.
-pub(super) fn print(details: &Details, out: &mut dyn Write) -> anyhow::Result<()> {
+pub(super) fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
     let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for executor in &details.executors {
+    for executor in &status.executors {
         if let Some(group) = executor.compute_group.as_deref() {
             groups.entry(group).or_default().push(&executor.url);
         }

@@ -1,36 +1,24 @@
 //! The part of `ancho cluster status` that says what a lost disk, or the loss of all nodes, would cost.
 use std::{collections::BTreeMap, io::Write, time::Duration};
 
-use serde::Deserialize;
+use crate::{
+    cluster_status::{ClusterStatus, Protection},
+    output::{align_right, escaped, grouped, table},
+};
 
-use super::details::Details;
-use crate::output::{align_right, escaped, grouped, table};
-
-#[derive(Debug, Deserialize)]
-pub(super) struct Protection {
-    copies: u64,
-    journal: String,
-    lag_ms: Option<u64>,
-    restores: String,
-    restorable_rows: u64,
-    advice: Option<String>,
-}
-
-impl Protection {
-    fn restored(&self) -> String {
-        let rows = grouped(self.restorable_rows);
-        match self.restores.as_str() {
-            "all" => "all rows".to_owned(),
-            "earlier" => format!("an earlier commit ({rows} rows)"),
-            "source" => "a reload from its source".to_owned(),
-            "partial" => format!("SOME PARTITIONS ({rows} rows)"),
-            "nothing" => "NO ROWS".to_owned(),
-            other => other.to_owned(),
-        }
+fn restored(protection: &Protection) -> String {
+    let rows = grouped(protection.restorable_rows);
+    match protection.restores.as_str() {
+        "all" => "all rows".to_owned(),
+        "earlier" => format!("an earlier commit ({rows} rows)"),
+        "source" => "a reload from its source".to_owned(),
+        "partial" => format!("SOME PARTITIONS ({rows} rows)"),
+        "nothing" => "NO ROWS".to_owned(),
+        other => other.to_owned(),
     }
 }
 
-pub(super) fn print(status: &Details, out: &mut dyn Write) -> anyhow::Result<()> {
+pub(super) fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
     let tables: Vec<(String, &Protection)> =
         status.tables.iter().filter_map(|t| Some((escaped(&t.name).into_owned(), t.protection.as_ref()?))).collect();
     if tables.is_empty() {
@@ -40,7 +28,7 @@ pub(super) fn print(status: &Details, out: &mut dyn Write) -> anyhow::Result<()>
         let mut rows = table(&["table", "copies", "journal", "lag", "a restore brings back"]);
         for (name, p) in &tables {
             let lag = p.lag_ms.map_or("-".to_owned(), |ms| format!("{:.1} s", Duration::from_millis(ms).as_secs_f64()));
-            rows.add_row([name.clone(), p.copies.to_string(), p.journal.clone(), lag, p.restored()]);
+            rows.add_row([name.clone(), p.copies.to_string(), p.journal.clone(), lag, restored(p)]);
         }
         align_right(&mut rows, &[1, 3]);
         writeln!(out, "object store: {}\n{rows}", escaped(store))?;

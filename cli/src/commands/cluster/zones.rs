@@ -1,13 +1,18 @@
 //! The zones in `ancho cluster status`, and the tables that the loss of each would take.
 use std::{collections::BTreeMap, io::Write};
 
-use super::details::{Details, Executor};
-use crate::output::{escaped, table};
+use crate::{
+    cluster_status::{ClusterStatus, ExecutorStatus},
+    output::{escaped, table},
+};
 
 /// Prints nothing unless an executor names a zone.
-pub(super) fn print(Details { executors, tables, .. }: &Details, out: &mut dyn Write) -> anyhow::Result<()> {
+pub(super) fn print(
+    ClusterStatus { executors, tables, .. }: &ClusterStatus,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
     let mut zones: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for Executor { url, zone, .. } in executors {
+    for ExecutorStatus { url, zone, .. } in executors {
         zones.entry(zone.clone()).or_default().push(url);
     }
     if zones.keys().all(String::is_empty) {
