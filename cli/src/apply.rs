@@ -14,6 +14,8 @@ pub struct ApplyReply {
     pub warnings: Vec<String>,
     /// Where snapshots go from now on, if that has changed.
     pub location: Option<String>,
+    /// Whether the results cache is on, if its settings have changed.
+    pub results_cache: Option<bool>,
 }
 
 /// What happened to one table.
@@ -54,18 +56,5 @@ impl ApplyReply {
 /// # Errors
 /// What the cluster answers to the spec as a whole; datasets that failed are in the reply.
 pub async fn send(connection: &mut Connection, yaml: &str) -> anyhow::Result<ApplyReply> {
-    Ok(send_spec(connection, yaml).await?.reply)
-}
-
-/// The whole reply: [`ApplyReply`] is released, and cannot get further fields.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Applied {
-    #[serde(flatten)]
-    pub(crate) reply: ApplyReply,
-    /// Whether the results cache is on, if its settings have changed.
-    pub(crate) results_cache: Option<bool>,
-}
-
-pub(crate) async fn send_spec(connection: &mut Connection, yaml: &str) -> anyhow::Result<Applied> {
     connection.ask("ancho.apply", yaml).await
 }

@@ -6,9 +6,8 @@ use std::{
 
 use ancho_core::{error::Error, spec::ClusterSpec};
 
-pub use crate::apply::{ApplyReply, Change, send};
 use crate::{
-    apply::{Applied, send_spec},
+    apply,
     commands::connect_args::ConnectArgs,
     output::{Reported, counted, one_line},
     progress,
@@ -32,15 +31,14 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let text = super::sql::read(&args.file)?;
     let names: Vec<String> = check(&text, &args.file)?.datasets.into_iter().map(|dataset| dataset.name).collect();
     let mut connection = args.target.connect().await?;
-    let Applied { reply, results_cache } =
-        progress::of_datasets(connection.clone(), &names, send_spec(&mut connection, &text)).await?;
+    let reply = progress::of_datasets(connection.clone(), &names, apply::send(&mut connection, &text)).await?;
     for warning in &reply.warnings {
         eprintln!("warning: {warning}");
     }
     let mut out = io::stdout().lock();
     let changed = reply.changes.iter().filter(|change| change.action != "unchanged" && change.error.is_none());
-    let mut any = reply.location.is_some() || results_cache.is_some();
-    if let Some(is_on) = results_cache {
+    let mut any = reply.location.is_some() || reply.results_cache.is_some();
+    if let Some(is_on) = reply.results_cache {
         writeln!(out, "the results cache is {}", if is_on { "on" } else { "off" })?;
     }
     if let Some(location) = &reply.location {

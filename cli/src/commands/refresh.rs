@@ -1,8 +1,7 @@
 //! `ancho refresh`: loads a dataset from its source now, or cancels its refresh.
 use std::io::{self, Write};
 
-use super::apply::Change;
-use crate::{commands::connect_args::ConnectArgs, names, output::counted, progress};
+use crate::{apply::Change, commands::connect_args::ConnectArgs, names, output::counted, progress};
 
 /// Which.
 #[derive(Debug, clap::Args)]

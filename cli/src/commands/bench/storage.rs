@@ -15,7 +15,8 @@ use clap::builder::{PossibleValue, PossibleValuesParser};
 
 use super::{Cluster, OutputArgs, cores, stop_cluster, suite::write_file};
 use crate::{
-    commands::{apply, server::stop_signal, up::report},
+    apply,
+    commands::{server::stop_signal, up::report},
     connection::Connection,
     local, tpch,
     values::{duration, scale},

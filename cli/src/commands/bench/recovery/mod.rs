@@ -36,7 +36,7 @@ use super::{
     Cluster, MB, cores, known_answers::Load, lose_executor, peak_memory, peers, settle::wait, with_cluster, working_dir,
 };
 use crate::{
-    commands::apply,
+    apply,
     connection::Connection,
     local::{self, ClusterFile, UpOptions},
     tpch,

@@ -8,9 +8,9 @@ use uuid::Uuid;
 
 use super::Setup;
 use crate::{
+    apply,
     cluster_status::{ClusterStatus, ExecutorStatus},
     commands::{
-        apply,
         bench::{
             Cluster,
             conditions::program,
