@@ -16,7 +16,7 @@ use crate::{
         hints::caret,
         render::{Expanded, Format},
         repl::{Repl, terminal_width},
-        runner::{self, Extras, Settings},
+        runner::{self, Settings},
         split::{Statement, split},
     },
 };
@@ -64,6 +64,8 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         timing: args.timing || interactive,
         counts: true,
         width: on_terminal.then(terminal_width),
+        escapes_formulas: args.escape_formulas,
+        max_rows: None,
     };
     match text {
         Some(text) if text.trim_start().starts_with('\\') && text.trim().lines().count() == 1 => {
@@ -72,10 +74,9 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
                 .await
                 .context("the command ended early")?
         }
-        Some(text) => run_all(&mut connection, &text, &settings, args.escape_formulas).await,
+        Some(text) => run_all(&mut connection, &text, &settings).await,
         None => {
-            let mut repl = Repl::new(connection, settings, tokio::runtime::Handle::current());
-            repl.extras.escapes_formulas = args.escape_formulas;
+            let repl = Repl::new(connection, settings, tokio::runtime::Handle::current());
             tokio::task::spawn_blocking(|| repl.run()).await.context("the prompt ended early")?
         }
     }
@@ -91,15 +92,14 @@ pub(super) fn read(file: &Path) -> anyhow::Result<String> {
 }
 
 /// Runs statement after statement and stops at the first that fails.
-async fn run_all(connection: &mut Connection, text: &str, settings: &Settings, escapes: bool) -> anyhow::Result<()> {
+async fn run_all(connection: &mut Connection, text: &str, settings: &Settings) -> anyhow::Result<()> {
     let found = split(text);
     anyhow::ensure!(!found.open, "the last statement ends inside quotes or a comment");
     let statements: Vec<Statement> = found.statements.into_iter().chain(found.rest).collect();
-    let extras = Extras { escapes_formulas: escapes, max_rows: None };
     let mut out = BufWriter::new(io::stdout());
     for (position, statement) in statements.iter().enumerate() {
         let ran = tokio::select! {
-            ran = runner::run_with(connection, &statement.sql, settings, extras, &mut out) => ran,
+            ran = runner::run(connection, &statement.sql, settings, &mut out) => ran,
             signal = tokio::signal::ctrl_c() => {
                 signal.context("listen for Ctrl-C")?;
                 Err(Error::new(ancho_core::error::ErrorKind::Cancelled, "cancelled by Ctrl-C").into())

@@ -115,7 +115,7 @@ fn complete(names: &Names, line: &str, position: usize) -> (usize, Vec<String>) 
         .map_or(position, |(at, _)| at);
     let word = &before[start..];
     if word.starts_with('\\') {
-        let commands = super::repl::commands().map(|(name, _, _)| name.to_owned());
+        let commands = super::repl::COMMANDS.into_iter().map(|(name, _, _)| name.to_owned());
         return (start, commands.filter(|name| name.starts_with(word)).collect());
     }
     let previous = before[..start].split_whitespace().next_back().unwrap_or_default().to_lowercase();

@@ -18,13 +18,17 @@ use super::{
     complete::{Names, PromptHelper},
     hints::caret,
     render::{Expanded, Format},
-    runner::{self, Extras, Settings},
+    runner::{self, Settings},
     split::split,
 };
 use crate::{connection::Connection, output::one_line};
 
 /// The shell's own commands: name, arguments, what it does.
-pub const COMMANDS: [(&str, &str, &str); 7] = [
+pub(super) const COMMANDS: [(&str, &str, &str); 11] = [
+    ("\\i", "FILE", "run the statements of a file"),
+    ("\\e", "", "edit the last statement in $EDITOR"),
+    ("\\maxrows", "N|all", "how many rows a table shows"),
+    ("\\dn", "", "list schemas"),
     ("\\d", "[NAME]", "list tables, or describe one"),
     ("\\timing", "[on|off]", "tell how long statements take"),
     ("\\x", "[on|off|auto]", "write rows as blocks of name and value"),
@@ -33,18 +37,6 @@ pub const COMMANDS: [(&str, &str, &str); 7] = [
     ("\\?", "", "this list"),
     ("\\q", "", "leave (also Ctrl-D)"),
 ];
-
-/// The length of [`COMMANDS`] is released.
-const MORE_COMMANDS: [(&str, &str, &str); 4] = [
-    ("\\i", "FILE", "run the statements of a file"),
-    ("\\e", "", "edit the last statement in $EDITOR"),
-    ("\\maxrows", "N|all", "how many rows a table shows"),
-    ("\\dn", "", "list schemas"),
-];
-
-pub(super) fn commands() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
-    MORE_COMMANDS.into_iter().chain(COMMANDS)
-}
 
 const MAX_ROWS: u64 = 100;
 const PROMPT: &str = "ancho> ";
@@ -59,7 +51,6 @@ pub struct Repl {
     settings: Settings,
     names: Names,
     handle: Handle,
-    pub(crate) extras: Extras,
     last_statement: String,
     /// What the next prompt starts with.
     draft: String,
@@ -82,7 +73,6 @@ impl Repl {
             settings,
             names: Names::default(),
             handle,
-            extras: Extras::default(),
             last_statement: String::new(),
             draft: String::new(),
             is_transaction_failed: false,
@@ -111,7 +101,7 @@ impl Repl {
         println!("End statements with `;`. \\? lists commands, \\q leaves.");
         self.refresh_names();
         self.settings.width = Some(terminal_width());
-        self.extras.max_rows = io::stdout().is_terminal().then_some(MAX_ROWS);
+        self.settings.max_rows = io::stdout().is_terminal().then_some(MAX_ROWS);
         let mut pending = String::new();
         loop {
             let prompt = match self.connection.in_transaction() {
@@ -187,7 +177,7 @@ impl Repl {
         let ran = handle.block_on(async {
             let mut out = io::stdout();
             tokio::select! {
-                ran = runner::run_with(&mut self.connection, sql, &self.settings, self.extras, &mut out) => Some(ran),
+                ran = runner::run(&mut self.connection, sql, &self.settings, &mut out) => Some(ran),
                 _ = tokio::signal::ctrl_c() => None,
             }
         });
@@ -261,7 +251,7 @@ impl Repl {
         match name {
             "\\q" => return Ok(Next::Leave),
             "\\?" | "\\h" => {
-                for (name, arguments, what) in commands() {
+                for (name, arguments, what) in COMMANDS {
                     println!("{:<26} {what}", format!("{name} {arguments}"));
                 }
                 println!("{:<26} cancels the running statement", "Ctrl-C");
@@ -276,9 +266,9 @@ impl Repl {
             }
             "\\i" => self.include(argument.trim_matches('\''))?,
             "\\e" => self.edit()?,
-            "\\maxrows" if argument == "all" => self.extras.max_rows = None,
+            "\\maxrows" if argument == "all" => self.settings.max_rows = None,
             "\\maxrows" => {
-                self.extras.max_rows = Some(argument.parse::<u64>().ok().context("\\maxrows takes a number, or all")?)
+                self.settings.max_rows = Some(argument.parse::<u64>().ok().context("\\maxrows takes a number, or all")?)
             }
             "\\timing" => {
                 self.settings.timing = on_or_off(argument, !self.settings.timing)?;

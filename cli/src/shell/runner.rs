@@ -28,15 +28,10 @@ pub struct Settings {
     pub counts: bool,
     /// Width to fit tables into.
     pub width: Option<usize>,
-}
-
-/// The settings that the released [`Settings`] has no field for.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Extras {
-    /// In CSV.
-    pub(crate) escapes_formulas: bool,
-    /// Of a table. The others are only counted.
-    pub(crate) max_rows: Option<u64>,
+    /// Whether CSV values that a spreadsheet would take for formulas are escaped.
+    pub escapes_formulas: bool,
+    /// The rows that a table shows. The others are only counted.
+    pub max_rows: Option<u64>,
 }
 
 /// Runs a statement and writes what it gives. Dropping the future ends the statement on the cluster.
@@ -49,18 +44,8 @@ pub async fn run(
     settings: &Settings,
     out: &mut (dyn Write + Send),
 ) -> anyhow::Result<Ran> {
-    run_with(connection, sql, settings, Extras::default(), out).await
-}
-
-pub(crate) async fn run_with(
-    connection: &mut Connection,
-    sql: &str,
-    settings: &Settings,
-    extras: Extras,
-    out: &mut (dyn Write + Send),
-) -> anyhow::Result<Ran> {
-    let escapes = extras.escapes_formulas && settings.format == Format::Csv;
-    let max_rows = extras.max_rows.filter(|_| settings.format == Format::Table).unwrap_or(u64::MAX);
+    let escapes = settings.escapes_formulas && settings.format == Format::Csv;
+    let max_rows = settings.max_rows.filter(|_| settings.format == Format::Table).unwrap_or(u64::MAX);
     let start = Instant::now();
     let id = uuid::Uuid::new_v4().to_string();
     let watcher = connection.clone();
