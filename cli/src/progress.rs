@@ -86,7 +86,7 @@ pub(crate) async fn of_datasets<T>(connection: Connection, names: &[String], wor
 }
 
 async fn watch(mut connection: Connection, names: &[String], progress: &Progress) -> Infallible {
-    // An older scheduler has no such table. The load reports its own errors, so the spinner is all that remains.
+    // The load reports its own errors, so after one here only the spinner remains.
     while let Ok(batches) = connection.query_all(LOADS).await {
         if let Some(load) = batches.iter().find_map(|batch| first_of(batch, names)) {
             progress.phase(load.phase, load.table, load.total_rows);
@@ -120,7 +120,7 @@ async fn watch_statement(mut connection: Connection, id: &str) -> Infallible {
     let progress = Progress(Progress::new().0.with_elapsed(STATEMENT_DELAY));
     let request = serde_json::json!({ "id": id }).to_string();
     loop {
-        // A statement is unknown while it is prepared, and to an older scheduler; it reports its own errors.
+        // A statement is unknown while it is prepared; it reports its own errors.
         let reply = connection.act("ancho.query_status", request.clone()).await.unwrap_or_default();
         if let Ok(status) = serde_json::from_slice::<StatementStatus>(&reply) {
             progress.phase(&status.state, id, status.progress.map(|_| STEPS));

@@ -132,12 +132,9 @@ pub async fn run(command: PartitionCommand) -> anyhow::Result<()> {
 
 async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
     let mut connection = args.target.connect().await?;
-    let mut body =
-        serde_json::json!({ "partition": args.partition, "accept_loss": args.accept_loss, "empty": args.empty });
-    // Earlier releases refuse the key.
-    if args.whole_table {
-        body["whole_table"] = true.into();
-    }
+    let body = serde_json::json!({
+        "partition": args.partition, "accept_loss": args.accept_loss, "empty": args.empty, "whole_table": args.whole_table,
+    });
     let Recovered { table, rows, snapshot_id, restored_rows } =
         connection.ask("ancho.recover", body.to_string()).await?;
     let mut out = io::stdout().lock();

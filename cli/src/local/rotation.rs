@@ -9,7 +9,7 @@ use std::{
 
 use nix::unistd::{dup2_stderr, dup2_stdout};
 
-/// Names the file that a process's output goes to. Not a flag, which a released binary would refuse.
+/// Names the file that a process's output goes to.
 pub(super) const LOG_VARIABLE: &str = "ANCHO_LOCAL_LOG_FILE";
 
 const MAX_BYTES: u64 = 50 << 20;

@@ -429,8 +429,7 @@ fn spawn(
         .args(arguments)
         .args(["--detached", "--ready-file"])
         .arg(&ready_file)
-        // A released binary would refuse the flag.
-        .envs(postgres_port.map(|port| ("ANCHO_POSTGRES_LISTEN_PORT", port.to_string())))
+        .args(postgres_port.map(|port| format!("--postgres-port={port}")))
         .env(secret::DIRECTORY_VARIABLE, std::path::absolute(secrets)?)
         .env(secret::SHARED_VARIABLE, "true")
         .env(rotation::LOG_VARIABLE, std::path::absolute(&log)?)

@@ -89,15 +89,10 @@ struct Missing {
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let Args { from, params, cluster, relocate, copy, take_over, dry_run, accept_loss, target } = args;
     let params = BTreeMap::from_iter(params);
-    let mut body = serde_json::json!({
+    let body = serde_json::json!({
         "from": from, "params": params, "cluster": cluster, "dry_run": dry_run, "accept_loss": accept_loss,
+        "relocate": BTreeMap::from_iter(relocate), "copy": copy, "take_over": take_over,
     });
-    // Older schedulers refuse keys that they do not know.
-    if copy || take_over || !relocate.is_empty() {
-        body["relocate"] = serde_json::json!(BTreeMap::from_iter(relocate));
-        body["copy"] = copy.into();
-        body["take_over"] = take_over.into();
-    }
     let mut connection = target.connect().await?;
     let report: Report = connection.ask("ancho.restore_cluster", body.to_string()).await?;
     print(&report, &mut io::stdout().lock())?;
