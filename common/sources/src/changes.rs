@@ -54,6 +54,16 @@ pub struct Changes {
     pub operations: Vec<Operation>,
     /// In the order of their rows.
     pub unchanged: Vec<Unchanged>,
+    /// In the order of their rows.
+    pub cascades: Vec<Cascade>,
+}
+
+impl Changes {
+    /// Changes that have all their values, and no cascades.
+    #[must_use]
+    pub fn new(rows: RecordBatch, operations: Vec<Operation>) -> Self {
+        Self { rows, operations, unchanged: Vec::new(), cascades: Vec::new() }
+    }
 }
 
 /// A row of [`Changes`] that stands for all rows with its value in one column, as a foreign key changes them. Its
@@ -65,20 +75,6 @@ pub struct Changes {
 pub struct Cascade {
     pub row: usize,
     pub column: usize,
-}
-
-impl Cascade {
-    /// Those of these changes, in the order of their rows.
-    pub fn all_of(changes: &Changes) -> impl Iterator<Item = Self> + '_ {
-        let marks = changes.unchanged.iter().filter(|mark| mark.old_key_row == Some(mark.row));
-        marks.filter_map(|mark| Some(Self { row: mark.row, column: *mark.columns.first()? }))
-    }
-
-    /// Its entry of [`Changes::unchanged`], since the released types cannot grow. No update is its own old row.
-    #[must_use]
-    pub fn mark(self) -> Unchanged {
-        Unchanged { row: self.row, columns: vec![self.column], old_key_row: Some(self.row) }
-    }
 }
 
 /// An item of a change stream. `Changes`, `Truncate`, `Receipt` and `Kept` belong to the next `Commit`.

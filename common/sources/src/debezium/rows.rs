@@ -321,7 +321,7 @@ impl Rows {
         self.bytes = 0;
         self.moved.clear();
         let (operations, unchanged) = (std::mem::take(&mut self.operations), std::mem::take(&mut self.unchanged));
-        Ok(Some(Changes { rows, operations, unchanged }))
+        Ok(Some(Changes { rows, operations, unchanged, cascades: Vec::new() }))
     }
 }
 

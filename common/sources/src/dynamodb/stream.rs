@@ -129,7 +129,7 @@ impl Reader {
             if !documents.is_empty() {
                 let can_widen = |remote: &Remote| !documents.iter().any(|item| misfits_declared_type(remote, item));
                 return match rows.batch(&documents) {
-                    Ok(rows) => Ok(Event::Changes(Changes { rows, operations, unchanged: Vec::new() })),
+                    Ok(rows) => Ok(Event::Changes(Changes::new(rows, operations))),
                     Err(error) if error.kind == ErrorKind::OutOfRange && widens.is_some_and(can_widen) => {
                         Ok(Event::SchemaChanged { detail: error.message })
                     }

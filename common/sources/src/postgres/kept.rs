@@ -62,7 +62,7 @@ impl Decoder {
         let columns: Option<Vec<ArrayRef>> = builders.iter_mut().map(|builder| builder.finish().ok()).collect();
         let rows = RecordBatch::try_new(self.schema.clone(), columns?).ok()?;
         let operations = vec![Operation::Upsert; rows.num_rows()];
-        Some((entry, Changes { rows, operations, unchanged: Vec::new() }))
+        Some((entry, Changes::new(rows, operations)))
     }
 }
 

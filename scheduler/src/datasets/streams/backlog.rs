@@ -232,7 +232,7 @@ impl Batch {
 
 #[cfg(test)]
 mod tests {
-    use ancho_sources::changes::{Operation, Unchanged};
+    use ancho_sources::changes::{Cascade, Operation, Unchanged};
     use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 
     use super::{
@@ -245,7 +245,12 @@ mod tests {
         let mut operations = vec![Operation::Upsert; rows];
         operations[0] = Operation::Delete;
         let unchanged = vec![Unchanged { row: 1, columns: vec![0], old_key_row: Some(0) }];
-        Changes { rows: RecordBatch::try_from_iter([("k", column)]).unwrap(), operations, unchanged }
+        Changes {
+            rows: RecordBatch::try_from_iter([("k", column)]).unwrap(),
+            operations,
+            unchanged,
+            cascades: vec![Cascade { row: 0, column: 0 }],
+        }
     }
 
     fn set(values: &[i64], rows: usize) -> ChangeSet {
@@ -361,7 +366,7 @@ mod tests {
         assert_eq!(pieces.iter().map(Vec::len).collect::<Vec<_>>(), [3, 3, 2]);
         let (read, written) = (pieces[2][1].load().unwrap(), changes(7, rows));
         assert!(read.rows == written.rows && read.operations == written.operations);
-        assert_eq!(read.unchanged, written.unchanged);
+        assert_eq!((read.unchanged, read.cascades), (written.unchanged, written.cascades));
         backlog.remove(&batch);
         assert!(!backlog.is_full());
     }

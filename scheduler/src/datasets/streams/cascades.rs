@@ -37,7 +37,7 @@ pub(super) struct Effect {
 /// One for each column with cascades.
 pub(super) fn effects(changes: &Changes) -> Result<Vec<Effect>> {
     let mut columns: BTreeMap<(usize, bool), Vec<usize>> = BTreeMap::new();
-    for Cascade { row, column } in Cascade::all_of(changes) {
+    for &Cascade { row, column } in &changes.cascades {
         columns.entry((column, changes.operations[row] == Operation::Delete)).or_default().push(row);
     }
     columns.into_iter().map(|((column, deletes), rows)| Effect::new(&changes.rows, column, deletes, &rows)).collect()
@@ -49,11 +49,11 @@ pub(super) fn fold(changes: Changes) -> Result<Changes> {
     if effects.is_empty() {
         return Ok(changes);
     }
-    if Cascade::all_of(&changes).count() < changes.unchanged.len() {
+    if !changes.unchanged.is_empty() {
         return Err(Error::internal("a stream with cascades has left out unchanged values"));
     }
     let mut is_kept = vec![true; changes.operations.len()];
-    Cascade::all_of(&changes).for_each(|cascade| is_kept[cascade.row] = false);
+    changes.cascades.iter().for_each(|cascade| is_kept[cascade.row] = false);
     let (mut columns, mut operations) = (changes.rows.columns().to_vec(), changes.operations);
     for effect in &effects {
         let last = effect.last_of(&columns[effect.column])?;
@@ -70,7 +70,7 @@ pub(super) fn fold(changes: Changes) -> Result<Changes> {
     let operations =
         operations.into_iter().zip(&is_kept).filter(|(_, is_kept)| **is_kept).map(|(kept, _)| kept).collect();
     let rows = RecordBatch::try_new(changes.rows.schema(), columns).map_err(failed)?;
-    Ok(Changes { rows: filtered(&rows, is_kept)?, operations, unchanged: Vec::new() })
+    Ok(Changes::new(filtered(&rows, is_kept)?, operations))
 }
 
 impl Effect {
@@ -140,7 +140,7 @@ mod tests {
             (name, column, true)
         });
         let rows = RecordBatch::try_from_iter_with_nullable(columns).unwrap();
-        Changes { rows, operations: vec![operation], unchanged: Vec::new() }
+        Changes::new(rows, vec![operation])
     }
 
     fn upsert(id: i32, a: Option<i32>, b: Option<i32>) -> Changes {
@@ -151,7 +151,7 @@ mod tests {
         let mut row: Row = [None; 3];
         row[column] = Some(value);
         let operation = if column == 1 { Operation::Delete } else { Operation::Upsert };
-        Changes { unchanged: vec![Cascade { row: 0, column }.mark()], ..change(operation, row) }
+        Changes { cascades: vec![Cascade { row: 0, column }], ..change(operation, row) }
     }
 
     fn values(rows: &RecordBatch, column: usize) -> Vec<Option<i32>> {
@@ -181,7 +181,7 @@ mod tests {
         assert_eq!(deletes, [true, false, false, true, false]);
         assert_eq!(values(&folded.rows, 0), [1, 2, 3, 4, 5].map(Some));
         assert_eq!(values(&folded.rows, 2), [None, None, None, Some(8), Some(7)]);
-        assert!(folded.unchanged.is_empty());
+        assert!(folded.cascades.is_empty());
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The changes of one source transaction to one table: in memory, and on disk beyond a size.
 use ancho_core::error::Result;
 use ancho_sources::{
-    changes::{Cascade, Changes, Operation},
+    changes::{Changes, Operation},
     writes::Receipt,
 };
 use arrow::{
@@ -30,7 +30,6 @@ pub(super) struct Chunk {
     /// Their size in memory while they are merged.
     pub(super) bytes: usize,
     pub(super) has_deletes: bool,
-    /// Also if it has cascades.
     pub(super) lacks_values: bool,
     pub(super) has_cascades: bool,
     place: Place,
@@ -80,14 +79,14 @@ impl ChangeSet {
         }
         let values: usize = changes.rows.columns().iter().map(|column| ARRAY_BYTES + slice_bytes(column)).sum();
         let unchanged: usize = changes.unchanged.iter().map(|u| size_of_val(u) + size_of_val(&u.columns[..])).sum();
-        let bytes = values + changes.operations.len() + unchanged;
+        let bytes = values + changes.operations.len() + unchanged + size_of_val(&changes.cascades[..]);
         self.rows += changes.operations.len() as u64;
         self.bytes += bytes;
         if self.bytes > self.charge.budget.limit(TRANSACTION_BYTES) && self.file.is_none() {
             self.file = Some(SpillFile::create()?);
         }
         let (has_deletes, lacks_values) = (changes.operations.contains(&Operation::Delete), unchanged > 0);
-        let has_cascades = Cascade::all_of(&changes).next().is_some();
+        let has_cascades = !changes.cascades.is_empty();
         let merge_bytes = bytes + changes.operations.len() * MERGE_ROW_BYTES;
         let place = match &mut self.file {
             Some(file) => Place::Disk(file.append(&changes)?),

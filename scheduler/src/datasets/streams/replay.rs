@@ -154,7 +154,7 @@ impl Replay {
         self.unread -= 1;
         let changes = self.chunks[self.unread].read()?;
         let parts = self.last_rows(&changes)?;
-        let parts = parts.into_iter().map(|rows| Changes { rows, operations: Vec::new(), unchanged: Vec::new() });
+        let parts = parts.into_iter().map(|rows| Changes::new(rows, Vec::new()));
         Ok(Some(merge::concat(parts.collect(), &self.table)?.rows))
     }
 
@@ -248,7 +248,7 @@ mod tests {
             }
             let columns: Vec<ArrayRef> = vec![Arc::new(Int32Array::from(ids)), Arc::new(StringArray::from(values))];
             let rows = RecordBatch::try_new(Arc::clone(&schema), columns).unwrap();
-            history.push(&mut file, &Changes { rows, operations, unchanged })?;
+            history.push(&mut file, &Changes { rows, operations, unchanged, cascades: Vec::new() })?;
         }
         let (mut replay, mut lines) = (history.replay(schema, vec![0], passes), Vec::<String>::new());
         while let Some(rows) = replay.step()? {

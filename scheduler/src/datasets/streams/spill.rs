@@ -5,11 +5,11 @@ use ancho_core::{
     error::{Error, Result},
     spool::SpoolFile,
 };
-use ancho_sources::changes::{Changes, Operation, Unchanged};
+use ancho_sources::changes::{Cascade, Changes, Operation, Unchanged};
 use arrow::ipc::{reader::StreamReader, writer::StreamWriter};
 
-/// Which rows are deletes, and the fields of each [`Unchanged`].
-type Header = (Vec<bool>, Vec<(usize, Vec<usize>, Option<usize>)>);
+/// Which rows are deletes, and the fields of each [`Unchanged`] and each [`Cascade`].
+type Header = (Vec<bool>, Vec<(usize, Vec<usize>, Option<usize>)>, Vec<(usize, usize)>);
 
 #[derive(Debug)]
 pub(super) struct SpillFile(Arc<SpoolFile>);
@@ -31,6 +31,7 @@ impl SpillFile {
         let header: Header = (
             changes.operations.iter().map(|operation| *operation == Operation::Delete).collect(),
             changes.unchanged.iter().map(|u| (u.row, u.columns.clone(), u.old_key_row)).collect(),
+            changes.cascades.iter().map(|cascade| (cascade.row, cascade.column)).collect(),
         );
         let mut bytes = serde_json::to_vec(&header).map_err(failed)?;
         let header_length = bytes.len();
@@ -45,7 +46,7 @@ impl Spilled {
     pub(super) fn read(&self) -> Result<Changes> {
         let bytes = self.file.read(self.range.clone()).map_err(failed)?;
         let (header, rows) = bytes.split_at(self.header_length);
-        let (deletes, unchanged): Header = serde_json::from_slice(header).map_err(failed)?;
+        let (deletes, unchanged, cascades): Header = serde_json::from_slice(header).map_err(failed)?;
         let rows =
             StreamReader::try_new(rows, None).map_err(failed)?.next().ok_or_else(|| failed("rows are missing"))?;
         let operation = |deletes: bool| if deletes { Operation::Delete } else { Operation::Upsert };
@@ -56,6 +57,7 @@ impl Spilled {
                 .into_iter()
                 .map(|(row, columns, old_key_row)| Unchanged { row, columns, old_key_row })
                 .collect(),
+            cascades: cascades.into_iter().map(|(row, column)| Cascade { row, column }).collect(),
         })
     }
 }

@@ -86,7 +86,9 @@ pub(super) async fn stage_on(
         && !batch.truncates()
         && !stored.primary_key.is_empty()
         && !stored.partition_spec.is_numbered();
-    let is_direct = |piece: &[&Chunk]| piece.iter().all(|c| !c.lacks_values && (deletes_by_key || !c.has_deletes));
+    let is_direct = |piece: &[&Chunk]| {
+        piece.iter().all(|c| !c.lacks_values && !c.has_cascades && (deletes_by_key || !c.has_deletes))
+    };
     let runs: Vec<(bool, &[Vec<&Chunk>])> =
         pieces.chunk_by(|a, b| is_direct(a) && is_direct(b)).map(|run| (is_direct(&run[0]), run)).collect();
     for (is_direct, run) in runs {

@@ -92,7 +92,7 @@ impl Table {
     pub(super) fn flush(&mut self) -> Result<()> {
         if !self.rows.is_empty() {
             let (rows, operations) = (self.rows.finish()?, mem::take(&mut self.operations));
-            self.events.push(Event::Changes(Changes { rows, operations, unchanged: Vec::new() }));
+            self.events.push(Event::Changes(Changes::new(rows, operations)));
         }
         Ok(())
     }

@@ -247,7 +247,8 @@ impl Table {
             self.events.push(Event::Changes(Changes {
                 rows,
                 operations: mem::take(&mut self.operations),
-                unchanged: self.cascades.drain(..).map(Cascade::mark).collect(),
+                unchanged: Vec::new(),
+                cascades: mem::take(&mut self.cascades),
             }));
         }
         Ok(())

@@ -9,7 +9,7 @@ use arrow::{
     row::{RowConverter, Rows, SortField},
 };
 
-use crate::changes::{Cascade, Changes, Operation};
+use crate::changes::{Changes, Operation};
 
 const MAX_BYTES: usize = 256 << 20;
 
@@ -53,7 +53,7 @@ impl Undo {
             return Err(Error::unavailable("more than 256 MiB of the table changed while its copy began"));
         }
         let mut restores = Vec::new();
-        let mut cascades = Cascade::all_of(changes).peekable();
+        let mut cascades = changes.cascades.iter().peekable();
         for (identity, operation) in self.identities(&changes.rows)?.iter().zip(&changes.operations) {
             if cascades.next_if(|cascade| cascade.row == restores.len()).is_some() {
                 restores.push(false);

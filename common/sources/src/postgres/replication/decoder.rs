@@ -153,7 +153,7 @@ impl Decoder {
             Pending::Changes { operations, unchanged } => {
                 let rows = batch.as_ref()?.slice(offset, operations.len());
                 offset += operations.len();
-                Some(Event::Changes(Changes { rows, operations, unchanged }))
+                Some(Event::Changes(Changes { rows, operations, unchanged, cascades: Vec::new() }))
             }
             Pending::Other(event) => Some(event),
             Pending::Commit { end, time_ms } => {

@@ -13,7 +13,7 @@ use ancho_core::{
     convert::convert,
     error::{Error, Result},
 };
-use ancho_sources::changes::{Changes, Operation, Unchanged};
+use ancho_sources::changes::{Cascade, Changes, Operation, Unchanged};
 use arrow::{
     array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt64Array},
     compute::{cast, concat_batches, filter_record_batch, interleave, take_record_batch},
@@ -71,7 +71,7 @@ pub(super) struct Resolved {
 
 /// Joins consecutive changes.
 pub(super) fn join(chunks: Vec<Changes>) -> Result<Changes> {
-    let (mut batches, mut operations, mut unchanged) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut batches, mut operations, mut unchanged, mut cascades) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for chunk in chunks {
         let before = operations.len();
         unchanged.extend(chunk.unchanged.into_iter().map(|Unchanged { row, columns, old_key_row }| Unchanged {
@@ -79,11 +79,13 @@ pub(super) fn join(chunks: Vec<Changes>) -> Result<Changes> {
             columns,
             old_key_row: old_key_row.map(|row| row + before),
         }));
+        cascades
+            .extend(chunk.cascades.into_iter().map(|Cascade { row, column }| Cascade { row: row + before, column }));
         operations.extend(chunk.operations);
         batches.push(chunk.rows);
     }
     let source = batches.first().ok_or_else(|| Error::internal("there are no changes to merge"))?.schema();
-    Ok(Changes { rows: concat_batches(&source, &batches).map_err(failed)?, operations, unchanged })
+    Ok(Changes { rows: concat_batches(&source, &batches).map_err(failed)?, operations, unchanged, cascades })
 }
 
 /// Joins consecutive changes, and converts them to the types of the table.
@@ -91,7 +93,7 @@ pub(super) fn join(chunks: Vec<Changes>) -> Result<Changes> {
 /// # Errors
 /// `Invalid` for a value that its column cannot hold.
 pub(super) fn concat(chunks: Vec<Changes>, table: &Schema) -> Result<Changes> {
-    let Changes { rows, operations, unchanged } = join(chunks)?;
+    let Changes { rows, operations, unchanged, cascades } = join(chunks)?;
     let source = rows.schema();
     let (mut fields, mut columns) = (Vec::new(), Vec::new());
     for ((column, from), to) in rows.columns().iter().zip(source.fields()).zip(table.fields()) {
@@ -100,7 +102,7 @@ pub(super) fn concat(chunks: Vec<Changes>, table: &Schema) -> Result<Changes> {
         fields.push(Field::new(to.name(), to.data_type().clone(), true));
     }
     let rows = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(failed)?;
-    Ok(Changes { rows, operations, unchanged })
+    Ok(Changes { rows, operations, unchanged, cascades })
 }
 
 impl Merged {

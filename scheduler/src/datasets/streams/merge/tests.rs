@@ -56,7 +56,7 @@ fn change(source: &mut Model, random: &mut StdRng) -> Changes {
         rows.push(sent);
         operations.push(Operation::Upsert);
     }
-    Changes { rows: batch(&rows), operations, unchanged }
+    Changes { rows: batch(&rows), operations, unchanged, cascades: Vec::new() }
 }
 
 /// Applies changes as one write, which may concern each key once.
@@ -103,7 +103,7 @@ fn a_table_follows_a_model_of_its_source() {
 fn whole_rows_need_no_lookup() {
     let rows = [[Some(1), Some(7), None, None], key_only(7), [Some(2), Some(7), None, None]];
     let operations = vec![Operation::Upsert, Operation::Delete, Operation::Upsert];
-    let merged = Merged::new(&Changes { rows: batch(&rows), operations, unchanged: Vec::new() }, &[KEY]).unwrap();
+    let merged = Merged::new(&Changes::new(batch(&rows), operations), &[KEY]).unwrap();
     assert_eq!(merged.upserts().unwrap(), batch(&rows[2..]));
     assert_eq!(merged.lookup_keys().unwrap().num_rows(), 0);
 }
@@ -111,14 +111,19 @@ fn whole_rows_need_no_lookup() {
 #[test]
 fn a_value_that_is_nowhere_is_noticed() {
     let update = |row| vec![Unchanged { row, columns: vec![2], old_key_row: None }];
-    let changes = Changes { rows: batch(&[key_only(7)]), operations: vec![Operation::Upsert], unchanged: update(0) };
+    let changes = Changes {
+        rows: batch(&[key_only(7)]),
+        operations: vec![Operation::Upsert],
+        unchanged: update(0),
+        cascades: Vec::new(),
+    };
     let mut merged = Merged::new(&changes, &[KEY]).unwrap();
     assert_eq!(merged.lookup_columns(), [KEY, 2]);
     merged.resolve(&batch(&[key_only(8)]).project(&[KEY, 2]).unwrap()).unwrap();
     assert!(merged.lacks_values());
 
     let operations = vec![Operation::Delete, Operation::Upsert];
-    let changes = Changes { rows: batch(&[key_only(7); 2]), operations, unchanged: update(1) };
+    let changes = Changes { rows: batch(&[key_only(7); 2]), operations, unchanged: update(1), cascades: Vec::new() };
     assert_eq!(Merged::new(&changes, &[KEY]).unwrap_err().kind, ErrorKind::Corrupt);
     assert_eq!(Merged::new(&changes, &[0]).unwrap_err().message, "a change has no value for the key column a");
 }

@@ -92,7 +92,7 @@ fn decode(decoder: &mut Router, messages: Vec<Message<'_>>) -> Vec<String> {
     let (events, stop) = decoder.finish(0, Ok(()));
     for event in events {
         match event {
-            Event::Changes(Changes { rows, operations, unchanged }) => {
+            Event::Changes(Changes { rows, operations, unchanged, .. }) => {
                 assert_eq!(rows.num_rows(), operations.len());
                 for (row, operation) in operations.iter().enumerate() {
                     let cell = |column: usize| rows.column(column).as_string::<i32>().iter().nth(row).flatten();
