@@ -1,10 +1,13 @@
 //! The declarations of serialised types, read from the source. Samples miss private types and fields omitted when empty.
-use std::{collections::BTreeSet, fs};
+use std::{collections::BTreeSet, fs, mem};
 
-use ancho_core::release::ClusterVersion;
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 
-use super::{NEWEST, check, files, golden, workspace};
+use super::{
+    check, files,
+    kept::{check_only_grows, lines},
+    workspace,
+};
 
 /// Each format, and the files or directories that declare it.
 const FORMATS: &[(&str, &[&str])] = &[
@@ -85,20 +88,11 @@ const FORMATS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Types that write the bytes of a released type, and its name.
-const WRAPPERS: &[(&str, &str)] = &[
-    ("AnyCommand", "Command"),
-    ("AnyWrapper", "Command"),
-    ("AnyOutcome", "Outcome"),
-    ("AnyRequest", "Request"),
-    ("AnyResponse", "Response"),
-];
-
 /// The types that derive `Serialize` or `Message` and the constants that number a format, without comments and visibility.
-/// Neither a line under `#[cfg(test)]` nor an enum without variants is ever stored.
+/// A line under `#[cfg(test)]` is never stored.
 fn declarations(source: &str) -> Vec<String> {
     let product = source.split("mod tests {").next().unwrap_or_default();
-    let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//") && *line != "#[doc(hidden)]";
+    let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//");
     let mut lines = product.lines().map(str::trim).filter(is_code);
     let plain = |line: &str| line.replace("pub(crate) ", "").replace("pub(super) ", "").replace("pub ", "") + "\n";
     let mut found = Vec::new();
@@ -117,8 +111,7 @@ fn declarations(source: &str) -> Vec<String> {
                     break;
                 }
             }
-            let is_empty_enum = item.lines().any(|line| line.starts_with("enum ")) && item.ends_with("{\n}\n");
-            found.extend((!is_empty_enum).then_some(item));
+            found.push(item);
         } else if ["FORMAT:", "FORMAT_VERSION:", "HASH_VERSION:", "MAGIC:"].iter().any(|name| line.contains(name))
             && plain(line).starts_with("const ")
         {
@@ -128,35 +121,36 @@ fn declarations(source: &str) -> Vec<String> {
     found
 }
 
-/// Gives [`WRAPPERS`] their released names, and leaves out each that declares only what its released type does.
-fn unwrapped(found: &[String]) -> Vec<String> {
-    let rename = |item: &String| WRAPPERS.iter().fold(item.clone(), |item, (own, name)| item.replace(own, name));
-    let is_wrapper = |item: &&String| WRAPPERS.iter().any(|(own, _)| item.contains(&format!(" {own} {{\n")));
-    let is_part = |wrapper: &str, released: &str| {
-        let mut lines = released.lines();
-        wrapper.lines().all(|line| lines.any(|known| known == line))
-    };
-    let mut kept: Vec<String> = found.iter().filter(|item| !is_wrapper(item)).map(rename).collect();
-    for wrapper in found.iter().filter(is_wrapper).map(rename) {
-        if !kept.iter().any(|released| is_part(&wrapper, released)) {
-            kept.push(wrapper);
+/// One entry for each type, variant and field, with its attributes and the names of what encloses it.
+/// Line breaks, visibility and module paths do not count, and neither does the number of a format, which rises.
+fn members(declarations: &str) -> BTreeSet<String> {
+    let is_name = |c: char| c.is_alphanumeric() || c == '_';
+    let (mut found, mut scope, mut member, mut depth) = (BTreeSet::new(), Vec::new(), String::new(), 0);
+    for c in declarations.replace("pub(in crate::state) ", "").chars() {
+        match c {
+            '{' | '}' | ',' | ';' if depth == 0 => {
+                let text = mem::take(&mut member);
+                let text = text.trim();
+                if !text.is_empty() && !(text.starts_with("const ") && text.contains("FORMAT")) {
+                    found.insert(format!("{}{text}", scope.concat()));
+                }
+                match c {
+                    '{' => scope.push(format!("{} / ", text.rsplit("] ").next().unwrap_or(text))),
+                    '}' => scope.truncate(scope.len().saturating_sub(1)),
+                    _ => {}
+                }
+            }
+            ':' if member.ends_with(':') => {
+                member.truncate(member.trim_end_matches(':').trim_end_matches(is_name).len())
+            }
+            '\n' => member.push(' '),
+            _ => {
+                depth += i32::from("([<".contains(c)) - i32::from(")]>".contains(c));
+                member.push(c);
+            }
         }
     }
-    kept
-}
-
-/// Fails if a line that a released version declares is gone: a field or variant was removed, renamed or retyped.
-fn check_only_grows(name: &str, current: &str) -> anyhow::Result<()> {
-    for path in (2..NEWEST.0).map(|version| golden(ClusterVersion(version), name)).filter(|path| path.exists()) {
-        let released = fs::read_to_string(&path)?;
-        let mut left: Vec<&str> = current.lines().collect();
-        // The number of a format rises.
-        for line in released.lines().filter(|line| !line.is_empty() && !line.contains("FORMAT")) {
-            let at = left.iter().position(|known| *known == line);
-            left.swap_remove(at.with_context(|| format!("{} has this, which must stay: {line}", path.display()))?);
-        }
-    }
-    Ok(())
+    found
 }
 
 #[test]
@@ -166,19 +160,16 @@ fn serialised_types_are_declared_as_before() -> anyhow::Result<()> {
         for path in *paths {
             for file in files(&workspace(path))? {
                 let is_test = file.ends_with("tests.rs") || file.parent().is_some_and(|dir| dir.ends_with("tests"));
-                // A released enum there cannot change. The one that can, with the same name and bytes, is declared elsewhere.
-                let is_frozen = file.ends_with("compat.rs");
-                if !is_test && !is_frozen && file.extension().is_some_and(|extension| extension == "rs") {
+                if !is_test && file.extension().is_some_and(|extension| extension == "rs") {
                     found.extend(declarations(&fs::read_to_string(file)?));
                 }
             }
         }
         ensure!(!found.is_empty(), "{paths:?} declare nothing of the format {format} any more");
-        let mut found = unwrapped(&found);
         // Moving a type changes nothing.
         found.sort();
         let (name, current) = (format!("types/{format}.txt"), found.join("\n"));
-        check_only_grows(&name, &current)?;
+        check_only_grows(&name, &current, members)?;
         check(&name, &current)?;
     }
     Ok(())
@@ -203,34 +194,25 @@ fn calls_between_nodes_keep_their_names_and_bodies() -> anyhow::Result<()> {
             }
         }
     }
-    for version in (2..NEWEST.0).map(ClusterVersion) {
-        for name in fs::read_to_string(golden(version, "node_calls.txt"))?.split_inclusive('\n') {
-            ensure!(names.contains(name), "version {version} has this call, which must stay: {name}");
-        }
-    }
+    let names = String::from_iter(names);
+    check_only_grows("node_calls.txt", &names, lines)?;
     check("node_call_bodies.txt", &String::from_iter(bodies))?;
-    check("node_calls.txt", &String::from_iter(names))
+    check("node_calls.txt", &names)
 }
 
 #[test]
-fn an_added_variant_and_a_wrapper_that_differs_are_seen() {
-    let seen = |source: &str| unwrapped(&declarations(source));
-    let added = |variant: &str| seen(&format!("#[derive(Serialize)]\nenum E {{\n#[cfg(test)]\nT(u8),\n{variant}}}\n"));
-    assert!(added("").is_empty());
-    assert_eq!(added("New,\n"), ["enum E {\nNew,\n}\n"]);
-
-    let released = "struct Request {\ncommand: Command,\n}\n";
-    let wrapped = |field: &str| {
-        let wrapper = format!("struct AnyRequest {{\ncommand: AnyCommand,\n{field}}}\n");
-        seen(&format!("#[derive(Serialize)]\n{released}#[derive(Serialize)]\n{wrapper}"))
-    };
-    assert_eq!(wrapped(""), [released]);
-    assert_eq!(wrapped("new: u8,\n"), [released, "struct Request {\ncommand: Command,\nnew: u8,\n}\n"]);
+fn a_member_is_known_by_its_type_and_attributes_in_any_layout() {
+    let declared = "const FORMAT: u8 = 1;\n#[serde(tag = \"a, b\")]\nenum E {\nA {\n#[serde(default)]\nb: x::Map<u8, y::Z>,\n},\nC,\n}\n";
+    let expected =
+        ["#[serde(tag = \"a, b\")] enum E", "enum E / A", "enum E / A / #[serde(default)] b: Map<u8, Z>", "enum E / C"];
+    assert_eq!(Vec::from_iter(members(declared)), expected);
+    assert_eq!(members("struct S {\na: u8,\n}\n"), members("struct S { a: u8 }"));
+    assert!(members("struct S { a: u8 }").is_disjoint(&members("struct T { a: u8 }")));
 }
 
 #[test]
 fn fields_attributes_and_format_numbers_are_seen() {
     let source = "pub const FORMAT: u32 = 1;\n#[derive(Debug)]\nstruct Other;\n#[derive(Serialize)]\npub enum E {\n    \
-                  /// Text.\n    A { b: u8 },\n    #[serde(skip)]\n    C,\n}\nfn f() {}\n";
+                  /// Text.\n    A { b: u8 },\n#[cfg(test)]\nT,\n    #[serde(skip)]\n    C,\n}\nfn f() {}\n";
     assert_eq!(declarations(source), ["const FORMAT: u32 = 1;\n", "enum E {\nA { b: u8 },\n#[serde(skip)]\nC,\n}\n"]);
 }

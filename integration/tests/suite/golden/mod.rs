@@ -2,6 +2,7 @@
 mod commands;
 mod declarations;
 mod first_release;
+mod kept;
 mod protos;
 mod stored;
 

@@ -1,10 +1,13 @@
 //! The `.proto` files: nothing that a version has may change, and additions need a new version.
 use std::{collections::BTreeSet, fs, path::Path};
 
-use ancho_core::release::{ClusterVersion, Release};
-use anyhow::ensure;
+use ancho_core::release::Release;
 
-use super::{NEWEST, check, check_file, files, golden, workspace};
+use super::{
+    check, check_file, files,
+    kept::{check_only_grows, lines},
+    workspace,
+};
 
 /// Plans are exchanged only within one plan version.
 const PLAN: &str = "plan.proto";
@@ -33,12 +36,9 @@ fn messages_and_services_only_grow_with_a_version() -> anyhow::Result<()> {
             current.extend(statements(&file)?);
         }
     }
-    for version in (1..NEWEST.0).map(ClusterVersion) {
-        for line in fs::read_to_string(golden(version, "proto.txt"))?.split_inclusive('\n') {
-            ensure!(current.contains(line), "version {version} has this, which must stay: {line}");
-        }
-    }
-    check("proto.txt", &String::from_iter(current))
+    let current = String::from_iter(current);
+    check_only_grows("proto.txt", &current, lines)?;
+    check("proto.txt", &current)
 }
 
 #[test]
