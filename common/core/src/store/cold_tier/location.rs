@@ -125,6 +125,7 @@ impl Connection<'_> {
                 .map_err(|problem| (self.name("session_token"), problem))?,
             region: self.region.clone(),
             endpoint: self.endpoint.clone(),
+            is_public: false,
             allow_http: self.allow_http,
             client_timeout: Some(format!("{}ms", self.timeout.as_millis())),
         };

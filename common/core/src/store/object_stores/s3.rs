@@ -36,7 +36,10 @@ fn configure(options: &S3Options, variables: &BTreeMap<String, String>) -> Resul
             .map(|secret| secret.resolve_with(|name| variables.get(name).cloned().or_else(|| lookup(name))))
             .transpose()
     };
-    let access_key = resolve(options.key.as_ref())?;
+    // Empty keys keep the client from looking for the credentials of the machine.
+    let credential =
+        |stated: Option<&Secret>| if options.is_public { Ok(Some(String::new())) } else { resolve(stated) };
+    let access_key = credential(options.key.as_ref())?;
     // A session token is valid only with the key that it was issued for.
     let has_other_key = access_key.is_some() && access_key.as_ref() != variables.get("AWS_ACCESS_KEY_ID");
     let mut builder = AmazonS3Builder::new();
@@ -54,10 +57,9 @@ fn configure(options: &S3Options, variables: &BTreeMap<String, String>) -> Resul
     let stated = [
         (Key::Region, options.region.clone()),
         (Key::Endpoint, options.endpoint.clone()),
-        // The empty key keeps the client from looking for the credentials of the machine.
-        (Key::SkipSignature, options.is_anonymous().then(|| "true".to_owned())),
+        (Key::SkipSignature, options.is_public.then(|| "true".to_owned())),
         (Key::AccessKeyId, access_key),
-        (Key::SecretAccessKey, resolve(options.secret.as_ref())?),
+        (Key::SecretAccessKey, credential(options.secret.as_ref())?),
         (Key::Token, resolve(options.session_token.as_ref())?),
         (Key::Client(ClientConfigKey::AllowHttp), (options.allow_http || is_plain).then(|| "true".to_owned())),
         (Key::Client(ClientConfigKey::Timeout), timeout.map(|time| format!("{}ms", time.as_millis()))),
@@ -106,6 +108,8 @@ mod tests {
             (keyed("stated"), Key::AccessKeyId, Some("stated")),
             (keyed("stated"), Key::SecretAccessKey, Some("other")),
             (keyed("stated"), Key::Token, None),
+            (S3Options { is_public: true, ..none() }, Key::AccessKeyId, Some("")),
+            (S3Options { is_public: true, ..none() }, Key::SkipSignature, Some("true")),
             (keyed("stated"), Key::SkipSignature, Some("false")),
             (keyed("${env:AWS_ACCESS_KEY_ID}"), Key::Token, Some("env-token")),
             (S3Options { session_token: Some(Secret::new("${env:OTHER}")), ..keyed("k") }, Key::Token, Some("other")),

@@ -152,7 +152,7 @@ impl SourceSpec {
         let format = read_format(&mut params, from.as_ref(), columns, problems);
         let s3 = read_s3(&mut params, from.as_ref(), problems);
         if format == Some(FileFormat::Snapshot) {
-            if s3.as_ref().is_some_and(S3Options::is_anonymous) {
+            if s3.as_ref().is_some_and(|s3| s3.is_public) {
                 problems.add(&params.path("s3_auth"), s3::NOT_FOR_SNAPSHOTS);
             }
             // The dataset reads it.

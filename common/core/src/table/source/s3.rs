@@ -1,18 +1,18 @@
 //! The parameters that say how an S3 bucket is reached.
-use serde::{Deserialize, Serialize};
 use serde_norway::Value;
 
 use super::{Location, Secret};
 use crate::table::fields::{Fields, KeyPath, Problems};
 
 /// How an S3 bucket is reached. What is not set comes from the environment of the process that reads.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct S3Options {
     /// Region of the bucket.
     pub region: Option<String>,
     /// URL of an S3-compatible server.
     pub endpoint: Option<String>,
+    /// `s3_auth: public`: requests are not signed.
+    pub is_public: bool,
     /// Access key id.
     pub key: Option<Secret>,
     /// Secret access key.
@@ -23,14 +23,6 @@ pub struct S3Options {
     pub allow_http: bool,
     /// Longest time of one request, as `30s`.
     pub client_timeout: Option<String>,
-}
-
-impl S3Options {
-    /// `s3_auth: public` is stored as an empty key and an empty secret, which no spec can state. A new field would
-    /// break the literals of this released struct.
-    pub(crate) fn is_anonymous(&self) -> bool {
-        self.secret == Some(Secret::new("")) && self.key == self.secret
-    }
 }
 
 pub(super) const NOT_FOR_SNAPSHOTS: &str = "`public` is not supported for snapshots: write `key` or `iam_role`";
@@ -58,7 +50,7 @@ pub fn s3_options(params: &std::collections::BTreeMap<String, String>) -> Result
     let mut problems = Problems::default();
     let options = Fields::open(KeyPath::root(), &document, "the parameters", &mut problems).and_then(|mut fields| {
         let options = read_s3(&mut fields, None, &mut problems);
-        if options.as_ref().is_some_and(S3Options::is_anonymous) {
+        if options.as_ref().is_some_and(|s3| s3.is_public) {
             problems.add(&fields.path("s3_auth"), NOT_FOR_SNAPSHOTS);
         }
         fields.finish(&[], &mut problems);
@@ -83,7 +75,6 @@ pub(super) fn read_s3(params: &mut Fields<'_>, from: Option<&Location>, problems
     let secret = read_secret(params, "s3_secret", problems);
     let session_token = read_secret(params, "s3_session_token", problems);
     let is_public = read_auth(params, key.is_some(), secret.is_some(), problems);
-    let (key, secret) = if is_public { (Some(Secret::new("")), Some(Secret::new(""))) } else { (key, secret) };
     let allow_http = params.boolean("allow_http", problems).or(params.boolean("s3_allow_http", problems));
     let plain = endpoint.as_ref().is_some_and(|url| url.starts_with("http://"));
     if let (true, Some((path, false))) = (plain, &allow_http) {
@@ -97,7 +88,7 @@ pub(super) fn read_s3(params: &mut Fields<'_>, from: Option<&Location>, problems
         valid.then_some(text)
     });
     let allow_http = plain || allow_http.is_some_and(|(_, value)| value);
-    Some(S3Options { region, endpoint, key, secret, session_token, allow_http, client_timeout })
+    Some(S3Options { region, endpoint, is_public, key, secret, session_token, allow_http, client_timeout })
 }
 
 /// A setting with two names.

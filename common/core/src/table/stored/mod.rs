@@ -4,3 +4,4 @@
 //! `Deserialize`, and nothing else names them.
 mod column_change;
 mod remote;
+mod s3;
