@@ -11,7 +11,7 @@ use ancho_control::state::{
 };
 use ancho_core::{
     error::{Error, Result},
-    spec::{CatalogSpec, Document},
+    spec::{CatalogSpec, ClusterSpec},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -128,7 +128,7 @@ impl Follow {
             "include": self.include, "exclude": self.exclude, "params": params,
             "acceleration": { "refresh_mode": "changes" },
         }] });
-        let mut document = Document::parse(&document.to_string()).map_err(|problems| {
+        let mut document = ClusterSpec::parse(&document.to_string()).map_err(|problems| {
             let lines = problems.iter().map(|problem| problem.to_string().replacen("catalogs[0].", "", 1));
             Error::invalid(Vec::from_iter(lines).join("; "))
         })?;

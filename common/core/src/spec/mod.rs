@@ -85,7 +85,7 @@ use crate::{
 };
 
 /// The declared datasets of a cluster.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct ClusterSpec {
     /// What people call it; decides nothing.
     pub name: Option<String>,
@@ -93,17 +93,10 @@ pub struct ClusterSpec {
     pub snapshots: Option<SnapshotLocation>,
     /// In the order of the file; names are unique.
     pub datasets: Vec<DatasetSpec>,
-    /// What is understood, and better written otherwise.
-    pub warnings: Vec<&'static str>,
-}
-
-/// A whole spec, with what the released [`ClusterSpec`] has no field for.
-#[derive(Debug, Clone)]
-pub struct Document {
-    pub cluster: ClusterSpec,
     pub catalogs: Vec<CatalogSpec>,
     /// `Some(None)` turns it off.
     pub results_cache: Option<Option<results_cache::ResultsCacheOptions>>,
+    /// One for each key that lacks its usual effect, or is better written otherwise.
     pub warnings: Vec<String>,
 }
 
@@ -132,31 +125,14 @@ impl ClusterSpec {
     /// # Errors
     /// Every problem found, in the order of the document; at least one.
     pub fn parse(text: &str) -> Result<Self, Vec<SpecError>> {
-        Self::parse_with_warnings(text).map(|(spec, _)| spec)
-    }
-
-    /// As [`parse`](Self::parse), with all warnings: those of the spec, and one for each key without its usual effect.
-    ///
-    /// # Errors
-    /// As [`parse`](Self::parse).
-    pub fn parse_with_warnings(text: &str) -> Result<(Self, Vec<String>), Vec<SpecError>> {
-        Document::parse(text).map(|document| (document.cluster, document.warnings))
-    }
-}
-
-impl Document {
-    /// # Errors
-    /// As [`ClusterSpec::parse`].
-    pub fn parse(text: &str) -> Result<Self, Vec<SpecError>> {
         let document = yaml::parse(text).map_err(|message| vec![SpecError { path: String::new(), message }])?;
         let mut problems = Problems::default();
         let spec = Self::read(&document, &mut problems);
         let of_keys = problems.take_warnings();
         match (spec, problems.into_errors()) {
-            (Some(spec), errors) if errors.is_empty() => {
-                let warnings =
-                    spec.cluster.warnings.iter().map(|warning| (*warning).to_owned()).chain(of_keys).collect();
-                Ok(Self { warnings, ..spec })
+            (Some(mut spec), errors) if errors.is_empty() => {
+                spec.warnings.extend(of_keys);
+                Ok(spec)
             }
             (_, errors) => Err(errors),
         }
@@ -197,9 +173,15 @@ impl Document {
             }
         }
         top.finish(NOT_YET, problems);
-        let warnings = Vec::from_iter(defaults.legacy.then_some(LEGACY_SECTION));
-        let cluster = ClusterSpec { name, snapshots: defaults.location, datasets, warnings };
-        Some(Self { cluster, catalogs, results_cache: runtime.results_cache, warnings: Vec::new() })
+        let warnings = Vec::from_iter(defaults.legacy.then(|| LEGACY_SECTION.to_owned()));
+        Some(Self {
+            name,
+            snapshots: defaults.location,
+            datasets,
+            catalogs,
+            results_cache: runtime.results_cache,
+            warnings,
+        })
     }
 }
 

@@ -74,8 +74,8 @@ fn in_both_scopes(name: &str, value: &str) -> [(String, String); 2] {
 }
 
 fn read(yaml: &str) -> (DatasetSpec, Vec<String>) {
-    let (mut spec, warnings) = ClusterSpec::parse_with_warnings(yaml).unwrap_or_else(|e| panic!("{yaml}: {e:?}"));
-    (spec.datasets.remove(0), warnings)
+    let mut spec = ClusterSpec::parse(yaml).unwrap_or_else(|e| panic!("{yaml}: {e:?}"));
+    (spec.datasets.remove(0), spec.warnings)
 }
 
 fn refused_at(yaml: &str, path: &str) {

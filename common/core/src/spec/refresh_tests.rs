@@ -15,10 +15,10 @@ fn yaml(from: &str, dataset: &str, acceleration: &str) -> String {
 
 /// The only dataset, and the warnings in one text. Its definition must read back unchanged.
 fn read(yaml: &str) -> (DatasetSpec, String) {
-    let (mut spec, warnings) = ClusterSpec::parse_with_warnings(yaml).unwrap_or_else(|e| panic!("{yaml}: {e:?}"));
+    let mut spec = ClusterSpec::parse(yaml).unwrap_or_else(|e| panic!("{yaml}: {e:?}"));
     let dataset = spec.datasets.remove(0);
     assert_eq!(DatasetSpec::from_definition(&dataset.definition()).unwrap().definition(), dataset.definition());
-    (dataset, warnings.join("\n"))
+    (dataset, spec.warnings.join("\n"))
 }
 
 fn quiet(dataset: &str, acceleration: &str) -> DatasetSpec {
@@ -324,7 +324,7 @@ fn the_time_of_a_file_is_no_table_option() {
 fn a_postgres_key_without_effect_gets_a_warning() {
     let text =
         "datasets: [{name: t, from: 'postgres:t', params: {pg_replication_slot: s}, acceleration: {enabled: true}}]";
-    let (_, warnings) = ClusterSpec::parse_with_warnings(text).unwrap();
+    let warnings = ClusterSpec::parse(text).unwrap().warnings;
     assert!(warnings.iter().any(|warning| warning.contains("pg_replication_slot: it has no effect")), "{warnings:?}");
 }
 

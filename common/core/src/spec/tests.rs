@@ -338,7 +338,7 @@ fn the_older_section_fills_in_what_datasets_leave_open_and_is_told_to_be_the_old
     let read = |section: &str, own: &str| {
         let mut spec =
             ClusterSpec::parse(&format!("snapshots: {{{section}}}\n{}", with("ready_state: on_load", own))).unwrap();
-        assert_eq!(spec.warnings.len(), 1);
+        assert_eq!(spec.warnings[0], LEGACY_SECTION);
         spec.datasets.remove(0).acceleration.snapshots.into_values().collect::<Vec<_>>()
     };
     let section = "location: 'file:///s', bootstrap_on_failure_behavior: retry";

@@ -231,8 +231,8 @@ mod tests {
 
     fn parse(source: &str, keys: &str, acceleration: &str) -> Result<(DatasetSpec, Vec<String>), Vec<String>> {
         let yaml = format!("datasets: [{{name: orders, {source}, {keys} acceleration: {{{acceleration}}}}}]");
-        match ClusterSpec::parse_with_warnings(&yaml) {
-            Ok((mut spec, warnings)) => Ok((spec.datasets.remove(0), warnings)),
+        match ClusterSpec::parse(&yaml) {
+            Ok(mut spec) => Ok((spec.datasets.remove(0), spec.warnings)),
             Err(problems) => Err(problems.into_iter().map(|problem| problem.path).collect()),
         }
     }

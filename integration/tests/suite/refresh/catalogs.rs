@@ -3,7 +3,7 @@ mod full;
 
 use std::time::Duration;
 
-use ancho_core::spec::{ClusterSpec, Document};
+use ancho_core::spec::ClusterSpec;
 use ancho_integration::{
     Client, client::sorted_rows, cluster::in_process::ClusterBuilder, postgres::Postgres, run, turns, wait_until,
 };
@@ -94,7 +94,7 @@ fn specs_take_merge_keys_dotted_names_and_spaced_references() {
             "catalogs[0].params.pg_connection_string",
         ),
     ] {
-        let problems = Document::parse(yaml).expect_err(yaml);
+        let problems = ClusterSpec::parse(yaml).expect_err(yaml);
         assert!(problems.len() == 1 && problems[0].path == path, "{yaml}: {problems:?}");
         assert!(!problems[0].message.contains("sesame"), "{problems:?}");
     }

@@ -11,7 +11,7 @@ use ancho_core::{
     error::{Error, Result},
     release::ClusterVersion,
     source::{Location, Secret, remote::kafka::PAUSED},
-    spec::{DatasetSpec, Document},
+    spec::{ClusterSpec, DatasetSpec},
     text_types::TextType,
 };
 use ancho_frontend::caller::Caller;
@@ -49,12 +49,10 @@ pub(super) async fn follow(engine: &StatementContext, asked: &Follow, url: &Data
             passwords.push((key, password));
         }
     }
-    let mut cluster = Document::parse(&document(asked, url, &params))
-        .map_err(|problems| {
-            let lines = problems.iter().map(|problem| problem.to_string().replacen("datasets[0].", "", 1));
-            Error::invalid(Vec::from_iter(lines).join("; "))
-        })?
-        .cluster;
+    let mut cluster = ClusterSpec::parse(&document(asked, url, &params)).map_err(|problems| {
+        let lines = problems.iter().map(|problem| problem.to_string().replacen("datasets[0].", "", 1));
+        Error::invalid(Vec::from_iter(lines).join("; "))
+    })?;
     Box::pin(engine.check_spec(&cluster)).await?;
     let trial = cluster.datasets.pop().ok_or_else(|| Error::internal("the spec has no dataset"))?;
     let (name, table) = (trial.name.clone(), TableName::of_dataset(&trial.name));

@@ -5,7 +5,7 @@ use ancho_control::{
 };
 use ancho_core::{
     error::{Error, Result},
-    spec::{DatasetSpec, Document, environment_notices, results_cache::ResultsCacheOptions},
+    spec::{ClusterSpec, DatasetSpec, environment_notices, results_cache::ResultsCacheOptions},
 };
 use serde_json::{Value, json};
 
@@ -22,18 +22,18 @@ impl Applier<'_> {
     /// # Errors
     /// `Invalid` with every problem of the spec.
     pub async fn apply(&self, yaml: &str) -> Result<Value> {
-        let Document { cluster: mut spec, catalogs, mut warnings, results_cache } =
-            Document::parse(yaml).map_err(|problems| {
-                let lines: Vec<String> = problems.iter().map(ToString::to_string).collect();
-                Error::invalid(format!("the spec cannot be applied: {}", lines.join("; ")))
-            })?;
+        let mut spec = ClusterSpec::parse(yaml).map_err(|problems| {
+            let lines: Vec<String> = problems.iter().map(ToString::to_string).collect();
+            Error::invalid(format!("the spec cannot be applied: {}", lines.join("; ")))
+        })?;
+        let mut warnings = std::mem::take(&mut spec.warnings);
         Box::pin(self.engine.check_spec(&spec)).await?;
         Box::pin(queries::applying::resolve(&*self.engine.node().linearizable().await?, &mut spec.datasets)).await?;
-        let caches = match results_cache {
+        let caches = match spec.results_cache {
             Some(options) => Box::pin(self.set_results_cache(options)).await?,
             None => None,
         };
-        Box::pin(datasets::catalogs::admit(self.engine, &catalogs)).await?;
+        Box::pin(datasets::catalogs::admit(self.engine, &spec.catalogs)).await?;
         for dataset in &mut spec.datasets {
             Box::pin(column_types::settle(self.engine, dataset)).await?;
         }
@@ -48,18 +48,18 @@ impl Applier<'_> {
         let state = self.engine.node().linearizable().await?;
         warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| comparisons::settle_mapping(&state, dataset)));
         warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
-        warnings.extend(datasets::streams::triggers_notice(&state, &spec.datasets, &catalogs));
+        warnings.extend(datasets::streams::triggers_notice(&state, &spec.datasets, &spec.catalogs));
         drop(state);
-        warnings.extend(Box::pin(datasets::streams::server_warnings(&spec.datasets, &catalogs)).await);
+        warnings.extend(Box::pin(datasets::streams::server_warnings(&spec.datasets, &spec.catalogs)).await);
         warnings.extend(environment_notices(|name| std::env::var_os(name).is_some()));
         for warning in &warnings {
             tracing::warn!("{warning}");
         }
         let mut changes = Vec::new();
-        for catalog in &catalogs {
+        for catalog in &spec.catalogs {
             changes.extend(Box::pin(datasets::catalogs::apply(self.engine.node(), catalog, &mut warnings)).await?);
         }
-        if !catalogs.is_empty() {
+        if !spec.catalogs.is_empty() {
             // Views can name the tables of a catalog by now.
             Box::pin(queries::applying::resolve(&self.engine.node().state(), &mut spec.datasets)).await?;
         }

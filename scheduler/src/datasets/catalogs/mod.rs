@@ -32,7 +32,7 @@ pub(crate) async fn admit(engine: &StatementContext, catalogs: &[CatalogSpec]) -
         let state = engine.node().linearizable().await?;
         state.check_owns_source(&spec.name)?;
         let datasets = vec![DatasetSpec { name: spec.name.clone(), ..spec.template()? }];
-        let shared = ClusterSpec { name: None, snapshots: None, datasets, warnings: Vec::new() };
+        let shared = ClusterSpec { datasets, ..ClusterSpec::default() };
         Box::pin(engine.check_spec(&shared)).await?;
     }
     Ok(())

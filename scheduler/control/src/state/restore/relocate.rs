@@ -317,7 +317,7 @@ mod tests {
             let dropped = Dropped { location, folder: name.into(), retention: Default::default() };
             cluster.0.snapshots.dropped.insert(TableId(100 + table.0), dropped);
         }
-        let definition = ClusterSpec::parse_with_warnings(DATASET).unwrap().0.datasets[0].definition();
+        let definition = ClusterSpec::parse(DATASET).unwrap().datasets[0].definition();
         cluster.0.awaited.insert("d".into(), Awaited { definition, from: String::new() });
         Catalog::of(&cluster.0)
     }
