@@ -38,13 +38,18 @@ use std::{fmt, fs, io, path::Path};
 use anyhow::Context;
 
 #[cfg(not(feature = "no-bench"))]
-pub(crate) use self::start::{Host, RAISE_FLAG, up_on};
+pub(crate) use self::start::{Host, up_on};
 pub use self::{
     file::{ClusterFile, ExecutorEntry, SchedulerEntry},
     start::{Started, UpOptions, up},
     stop::{How, Stopped, down, down_some},
 };
-pub(crate) use self::{journals::wait_for_journals, rotation::rotate_own_log, start::up_with, upgrade::upgrade};
+pub(crate) use self::{
+    journals::wait_for_journals,
+    rotation::rotate_own_log,
+    start::{RAISE_FLAG, up_with},
+    upgrade::upgrade,
+};
 
 /// Why a cluster did not start: with the end of the log of the process that is to blame.
 #[derive(Debug)]

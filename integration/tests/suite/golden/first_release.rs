@@ -39,7 +39,6 @@ fn its_state_and_log_are_written_alike() -> anyhow::Result<()> {
         let Some(stored) = entry["payload"].get("Normal") else { continue };
         let request: Request = serde_json::from_str(&stored.to_string())?;
         ensure!(serde_json::to_value(&request)? == *stored, "this is written differently: {stored}");
-        ensure!(request.command.since() == state.cluster_version(), "version 1 refuses {stored}");
         requests += 1;
     }
     ensure!(requests > 1000, "only {requests} requests were found");

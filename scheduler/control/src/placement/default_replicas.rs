@@ -1,16 +1,12 @@
 //! The cluster's default for the option `replicas`. It is stored in a table's options, so a later default changes no table.
 use std::collections::BTreeMap;
 
-use ancho_core::{durability::REPLICAS, release::ClusterVersion, spec::settings::IN_MEMORY};
+use ancho_core::{durability::REPLICAS, spec::settings::IN_MEMORY};
 
 use crate::state::{ClusterState, Command, Dataset, TableName, definitions::is_pending_schema, is_internal_schema};
 
 /// Adds it to a new table without the option, and to one whose option is reset.
 pub(super) fn fill(state: &ClusterState, command: &mut Command, default: usize) {
-    // Until then, a second replica would cost a table its journal.
-    if state.cluster_version() < ClusterVersion::V3 {
-        return;
-    }
     let (name, dataset, params, held) = match command {
         Command::CreateTable(new) => (&new.name, new.dataset.as_ref(), &mut new.params, 1),
         Command::SetParams { table, params, .. } => {
@@ -53,13 +49,10 @@ mod tests {
 
     #[test]
     fn the_default_for_replicas_yields_to_the_option_and_to_the_number_of_executors() {
-        let (v2, v3) = (ClusterVersion::V2, ClusterVersion::V3);
-        for (version, default, given, expected) in
-            [(v3, 1, None, 1), (v3, 2, None, 2), (v3, 3, None, 2), (v3, 2, Some("1"), 1), (v2, 2, None, 1)]
-        {
+        for (default, given, expected) in [(1, None, 1), (2, None, 2), (3, None, 2), (2, Some("1"), 1)] {
             let mut cluster = Cluster::with_executors(&["a", "b"]);
             cluster.ok(Command::InitCluster { cluster_id: "one".into() });
-            cluster.ok(Command::RaiseClusterVersion { to: version });
+            cluster.ok(Command::RaiseClusterVersion { to: ancho_core::release::ClusterVersion::V4 });
             cluster.ok(Command::BeginTimeline { id: uuid::Uuid::new_v4() });
             let location = SnapshotLocation::parse("s3://lake/state", &BTreeMap::new()).unwrap();
             cluster.ok(Command::SetSnapshotLocation { location });

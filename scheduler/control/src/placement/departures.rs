@@ -4,10 +4,7 @@
 //! little but a manifest. It gets them back if it returns before it is given up.
 use std::collections::BTreeSet;
 
-use ancho_core::{
-    ids::{ExecutorId, PartitionId},
-    release::ClusterVersion,
-};
+use ancho_core::ids::{ExecutorId, PartitionId};
 
 use super::{
     PlacementPolicy,
@@ -23,8 +20,7 @@ fn is_handed_over(state: &ClusterState, table: &Table, partition: &Partition) ->
 /// Whether the cluster has to know that an executor stops: it may hand partitions over, or be chosen to take some.
 #[must_use]
 pub fn stop_matters(state: &ClusterState, executor: &ExecutorId) -> bool {
-    state.cluster_version() >= ClusterVersion::V4
-        && state.live_owners().any(|other| other.id != *executor)
+    state.live_owners().any(|other| other.id != *executor)
         && state.tables.values().any(|table| state.has_journals(table))
 }
 
@@ -103,7 +99,7 @@ pub fn give_back(state: &ClusterState, given_up: &BTreeSet<ExecutorId>) -> Vec<D
 /// Forgets those of the `absent` executors that hold nothing of use.
 #[must_use]
 pub fn expire(state: &ClusterState, absent: &BTreeSet<ExecutorId>) -> Vec<DepartureChange> {
-    if state.cluster_version() < ClusterVersion::V4 || !state.waiting().is_empty() {
+    if !state.waiting().is_empty() {
         return Vec::new();
     }
     let is_needless = |id: &&ExecutorId| {

@@ -5,7 +5,6 @@ use ancho_core::{
         auto::{AutoLayout, SpreadBy},
         hash::is_hashable,
     },
-    release::ClusterVersion,
     table_options::{TableOptions, cold::is_location},
 };
 
@@ -58,9 +57,7 @@ impl GrowthPolicy {
     /// The partitions for the first rows of a table that [`is_fresh`], if they need several. 0 bytes are an unknown size.
     #[must_use]
     pub fn for_load(self, state: &ClusterState, table: &Table, size: Size) -> Option<u32> {
-        // Senders fill a few partitions at a time from cluster version 4 on. Before, the table has only those.
-        let few = self.open_files(state, table, size.bytes).filter(|_| state.cluster_version() < ClusterVersion::V4);
-        self.is_large(table, size).then(|| few.unwrap_or_else(|| self.count(size, executors(state))))
+        self.is_large(table, size).then(|| self.count(size, executors(state)))
     }
 
     /// The few partitions that a load of so many bytes should write at a time, if not all. Each is an open file with its
@@ -96,7 +93,7 @@ impl GrowthPolicy {
                 ((count > layout.count && !suffices) || is_skewed).then_some(count.max(layout.count))?
             }
         };
-        let needs_copy = count == 1 || !self.grows_in_place(state, table);
+        let needs_copy = count == 1 || !self.grows_in_place(table);
         (needs_copy && is_automatic(state, table) && table.load.is_none() && may_change(table)).then_some(count)
     }
 
@@ -137,8 +134,7 @@ pub(super) fn executors(state: &ClusterState) -> u64 {
 
 /// Whether the cluster chooses the table's layout.
 pub(super) fn is_automatic(state: &ClusterState, table: &Table) -> bool {
-    state.cluster_version() >= ClusterVersion::V3
-        && table.partition_spec.declared().is_empty()
+    table.partition_spec.declared().is_empty()
         && (table.primary_key.is_empty() || hashable_key(table).next().is_some())
         && !table.is_in_memory()
         && !table.params.contains_key(ancho_core::table_options::COPIES_FILES)

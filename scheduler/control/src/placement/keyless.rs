@@ -1,12 +1,9 @@
 //! When a keyless table gains numbered partitions, and which of them take the rows of a write. Pure.
 use std::collections::BTreeMap;
 
-use ancho_core::{
-    partition::{
-        PartitionKey, PartitionSpec,
-        auto::{AutoLayout, Rotation, SpreadBy, Window},
-    },
-    release::ClusterVersion,
+use ancho_core::partition::{
+    PartitionKey, PartitionSpec,
+    auto::{AutoLayout, Rotation, SpreadBy, Window},
 };
 
 use super::growth::{GrowthPolicy, MIN_PARTITIONS, Size, executors, is_automatic, layout, may_change, view_hash};
@@ -15,10 +12,9 @@ use crate::state::{ClusterState, NewPartition, Partition, Table, relayout::Relay
 impl GrowthPolicy {
     /// Whether a table gets more partitions without a copy. Moves cannot share out a few that hold twice the limit.
     /// The first layout of an incremental view takes a copy, which buckets its rows by their hash if that is even.
-    pub(super) fn grows_in_place(self, state: &ClusterState, table: &Table) -> bool {
+    pub(super) fn grows_in_place(self, table: &Table) -> bool {
         let is_oversized = |p: &Partition| self.is_exceeded(Size { rows: p.rows / 2 + 1, bytes: p.bytes / 2 });
-        state.cluster_version() >= ClusterVersion::V4
-            && table.takes_rows_anywhere()
+        table.takes_rows_anywhere()
             && (table.partitions.len() >= MIN_PARTITIONS as usize || !table.partitions.values().any(is_oversized))
             && (table.partition_spec.is_numbered() || view_hash(table).is_none())
     }
@@ -49,7 +45,7 @@ impl GrowthPolicy {
         let is_due = table.partitions.len() < count as usize
             && size.rows > self.min_partition_rows()
             && self.is_large(table, size)
-            && self.grows_in_place(state, table)
+            && self.grows_in_place(table)
             && is_automatic(state, table)
             && may_change(table);
         let layout = is_due.then(|| layout(table, count, size.rows, None))?;
@@ -76,9 +72,7 @@ impl GrowthPolicy {
 #[must_use]
 pub fn routing(state: &ClusterState, table: &Table, overwrites: bool, window: Option<Window>) -> PartitionSpec {
     match table.partition_spec.auto_layout() {
-        Some(AutoLayout { count, by: SpreadBy::Runs(run_rows) })
-            if state.cluster_version() >= ClusterVersion::V4 && !table.partitions.is_empty() =>
-        {
+        Some(AutoLayout { count, by: SpreadBy::Runs(run_rows) }) if !table.partitions.is_empty() => {
             let mean = table.rows() / table.partitions.len() as u64;
             let most = if overwrites { u64::MAX } else { mean + mean / 4 + u64::from(run_rows) };
             let (open, ahead): (Vec<_>, Vec<_>) = table.partitions.values().partition(|p| p.rows <= most);

@@ -10,10 +10,7 @@ use std::{
     fmt,
 };
 
-use ancho_core::{
-    ids::{ExecutorId, PartitionId},
-    release::ClusterVersion,
-};
+use ancho_core::ids::{ExecutorId, PartitionId};
 
 use super::{
     PlacementPolicy,
@@ -109,8 +106,7 @@ pub fn due(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
 /// Whether balancing has to wait: for moves that have not switched yet, or for an executor that stops or gets its
 /// partitions back.
 pub(crate) fn is_busy(state: &ClusterState) -> bool {
-    let waits_for_leaving = state.cluster_version() < ClusterVersion::V4;
-    state.moves.values().any(|known| waits_for_leaving || known.phase != MovePhase::Leaving)
+    state.moves.values().any(|known| known.phase != MovePhase::Leaving)
         || state.hand_overs().keys().any(|id| is_live(state, id))
 }
 

@@ -1,7 +1,7 @@
 //! Evens out primaries, which take the writes. An executor that returns after a failover has only followers.
 use std::collections::BTreeMap;
 
-use ancho_core::{ids::ExecutorId, release::ClusterVersion};
+use ancho_core::ids::ExecutorId;
 
 use super::{
     PlacementPolicy,
@@ -23,7 +23,7 @@ struct Set<'a> {
 #[must_use]
 pub fn even_out(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
     let has_followers = state.tables.values().any(|table| table.replicas() >= MIN_REPLICAS);
-    if !has_followers || !state.moves.is_empty() || state.cluster_version < ClusterVersion::V3 {
+    if !has_followers || !state.moves.is_empty() {
         return None;
     }
     let mut families: BTreeMap<Family, BTreeMap<(Position, &ExecutorId), Set<'_>>> = BTreeMap::new();

@@ -7,7 +7,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use ancho_core::{ids::ExecutorId, release::ClusterVersion};
+use ancho_core::ids::ExecutorId;
 
 use super::{
     load::LEAST_WEIGHT,
@@ -42,9 +42,6 @@ pub(super) fn neighbours(state: &ClusterState, executor: &ExecutorId, others: &[
 /// Puts followers that repeat a zone last. The first owners are those that stay when `replicas` is lowered, and those
 /// that a join with a table of fewer replicas reads.
 pub(super) fn order(state: &ClusterState, owners: &mut [ExecutorId]) {
-    if state.cluster_version < ClusterVersion::V3 {
-        return;
-    }
     for next in 1..owners.len().saturating_sub(1) {
         let best = (next..owners.len()).min_by_key(|at| neighbours(state, &owners[*at], &owners[..next]));
         owners[next..=best.unwrap_or(next)].rotate_right(1);
@@ -61,10 +58,7 @@ pub(super) fn separate(state: &ClusterState) -> Vec<PlannedMove> {
         state.executors.values().filter(|e| e.may_take() && !e.zone.is_empty()).map(|e| &e.id).collect();
     let has_choice = targets.windows(2).any(|pair| zone_of(state, pair[0]) != zone_of(state, pair[1]));
     let mut partitions = state.tables.values().flat_map(|table| table.partitions.values());
-    if state.cluster_version < ClusterVersion::V3
-        || !has_choice
-        || partitions.all(|partition| crowded(state, &partition.owners).next().is_none())
-    {
+    if !has_choice || partitions.all(|partition| crowded(state, &partition.owners).next().is_none()) {
         return Vec::new();
     }
     let mut families: BTreeMap<Family, BTreeMap<Position, Group<'_>>> = BTreeMap::new();

@@ -20,7 +20,7 @@ const COMPACTION_INTERVAL: &str = "cayenne_compaction_background_interval_ms";
 /// How old a file may get before it is compacted.
 const COMPACTION_AGE: &str = "cayenne_compaction_trigger_snapshot_age_ms";
 
-/// The message for an executor, as of this state.
+/// All that an executor is to hold in this state. The messages of its session add up to it.
 #[must_use]
 pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignments {
     let mut tables: BTreeMap<TableId, v1::AssignedTable> = BTreeMap::new();

@@ -1,10 +1,7 @@
 //! What an executor says of itself in one session, and what of it the replicated state does not know yet. Pure.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_core::{
-    ids::{ExecutorId, PartitionId},
-    release::ClusterVersion,
-};
+use ancho_core::ids::{ExecutorId, PartitionId};
 use ancho_proto::v1::{Beat, BeatChanges, Hello, Hindrance};
 
 use crate::state::{ClusterState, Command, Executor, Liveness};
@@ -153,14 +150,6 @@ impl Claims {
             return Correction::None;
         }
         let (executor, incarnation) = (self.id.clone(), self.hello.incarnation.clone());
-        if state.cluster_version() < ClusterVersion::V2 {
-            return Correction::Write(Box::new(Command::ReportLoaded {
-                executor,
-                incarnation,
-                loaded: owned,
-                hindered,
-            }));
-        }
         let unloaded = known.loaded.keys().filter(|id| !owned.contains_key(*id));
         let mended = known.hindered.keys().filter(|id| !hindered.contains_key(*id));
         // A removal takes a partition out of both lists, so what is to stay in the other one is set again.

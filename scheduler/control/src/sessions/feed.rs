@@ -8,14 +8,13 @@ use std::{
 use ancho_core::{
     ids::{ExecutorId, PartitionId, TableId},
     recovery::Lineage,
-    release::{ClusterVersion, ExecutorRelease},
 };
 use ancho_proto::v1::{self, session_down::Body as Down};
 use prost::Message;
 use uuid::Uuid;
 
 use super::{
-    assignments::{Duty, assigned_partition, assigned_table, assignments, duties, is_redefined, replays},
+    assignments::{Duty, assigned_partition, assigned_table, duties, is_redefined, replays},
     relevance::snapshot_differs,
 };
 use crate::state::{ClusterState, CommitRecord, Journal, Move, Partition, Table};
@@ -108,8 +107,6 @@ impl Told {
 #[derive(Debug)]
 pub struct Feed {
     executor: ExecutorId,
-    /// An executor of an older release gets all its assignments each time.
-    takes_changes: bool,
     /// The last one that was looked at.
     state: Option<Arc<ClusterState>>,
     told: BTreeMap<Key, Told>,
@@ -132,7 +129,6 @@ impl Feed {
     pub fn new(hello: &v1::Hello) -> Self {
         Self {
             executor: ExecutorId(hello.executor_id.clone()),
-            takes_changes: ExecutorRelease::from(hello.version.as_str()).cluster_versions.max >= ClusterVersion::V2,
             state: None,
             told: BTreeMap::new(),
             tables: BTreeMap::new(),
@@ -155,8 +151,7 @@ impl Feed {
     /// Whether building them takes a while.
     #[must_use]
     pub fn is_large(&self) -> bool {
-        self.whole
-            || if self.takes_changes { self.pending.len() > MANY } else { self.told.len() + self.pending.len() > MANY }
+        self.whole || self.pending.len() > MANY
     }
 
     /// The history that the executor was told last.
@@ -301,11 +296,7 @@ impl Feed {
             }
         }
         let changes = self.changes(&state);
-        if self.takes_changes {
-            messages.extend(self.pieces(changes).into_iter().map(Down::AssignmentChanges));
-        } else {
-            messages.push(Down::Assignments(assignments(&state, &self.executor)));
-        }
+        messages.extend(self.pieces(changes).into_iter().map(Down::AssignmentChanges));
         (self.due, self.whole, self.lineage_is_stale) = (Due::Nothing, false, false);
         messages
     }

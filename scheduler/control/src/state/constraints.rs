@@ -10,7 +10,6 @@ use ancho_core::{
     dialect::SqlDialect,
     error::{Error, Result},
     ids::{TableId, WriteId},
-    release::ClusterVersion,
     table_options::{INDEXES, TableOptions, index_list},
 };
 use serde::{Deserialize, Serialize};
@@ -142,17 +141,6 @@ impl Constraint {
     }
 }
 
-impl ConstraintChange {
-    pub(super) fn since(&self) -> ClusterVersion {
-        match &self.column {
-            // Before, a column had to leave its indexes first.
-            Some(_) if self.indexes.is_some() => ClusterVersion::V4,
-            Some((change, _)) if change.since() >= ClusterVersion::V4 => ClusterVersion::V4,
-            _ => ClusterVersion::V2,
-        }
-    }
-}
-
 impl Table {
     /// The name of its primary key.
     #[must_use]
@@ -186,11 +174,6 @@ impl Table {
         }
         Ok(constraints)
     }
-}
-
-/// The cluster version that a table with these parameters needs: older schedulers would not enforce constraints.
-pub(super) fn since(params: &BTreeMap<String, String>) -> ClusterVersion {
-    if params.contains_key(CONSTRAINTS) { ClusterVersion::V2 } else { ClusterVersion::V1 }
 }
 
 impl ClusterState {
@@ -271,14 +254,9 @@ mod tests {
             column: None,
         };
         let command = Command::AlterConstraints(Box::new(change.clone()));
-        assert_eq!(command.since(), ClusterVersion::V2);
         cluster.ok(command);
         assert_eq!(cluster.0.tables[&table].constraints().unwrap(), constraints);
         assert_eq!(cluster.0.check_columns(table, WriteId::new(), &[], 0).unwrap_err().kind, ErrorKind::Conflict);
         assert_eq!(cluster.0.alter_constraints(change, 0).unwrap_err().kind, ErrorKind::Conflict);
-
-        let mut new = new_table("u", 1, &["a"]);
-        constraints.store(&mut new.params).unwrap();
-        assert_eq!(Command::CreateTable(Box::new(new)).since(), ClusterVersion::V2);
     }
 }

@@ -116,12 +116,16 @@ impl Definitions {
     pub(super) fn since(&self) -> ClusterVersion {
         // No wildcard: the author of a new step has to decide.
         let since = |step: &Step| match step {
-            Step::Create { .. } | Step::Rebuild { .. } | Step::ForeignKey { .. } => ClusterVersion::V3,
-            Step::Swap(_) | Step::StageColumns { .. } | Step::Refreshed(_) => ClusterVersion::V4,
-            Step::Alter { command, .. } => command.since().max(ClusterVersion::V4),
+            Step::Create { .. }
+            | Step::Rebuild { .. }
+            | Step::ForeignKey { .. }
+            | Step::Swap(_)
+            | Step::StageColumns { .. }
+            | Step::Refreshed(_) => ClusterVersion::V4,
+            Step::Alter { command, .. } => command.since(),
             Step::Apply(command) => command.since(),
         };
-        self.steps.iter().map(since).fold(ClusterVersion::V3, Ord::max)
+        self.steps.iter().map(since).fold(ClusterVersion::V4, Ord::max)
     }
 
     pub(crate) fn created(&self) -> impl Iterator<Item = TableId> {

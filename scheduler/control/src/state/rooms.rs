@@ -74,7 +74,7 @@ impl ClusterState {
             };
         }
         rooms.retain(|executor, _| self.executors.contains_key(executor));
-        (self.cluster_version >= ClusterVersion::V3 && rooms != self.rooms).then_some(Command::SetRooms { rooms })
+        (rooms != self.rooms).then_some(Command::SetRooms { rooms })
     }
 }
 

@@ -141,14 +141,6 @@ impl TableName {
         if is_hidden { self.table.clone() } else { self.to_string() }
     }
 
-    /// The oldest cluster version that has its schema.
-    pub(super) fn since(&self) -> ClusterVersion {
-        if is_pending_schema(&self.schema) {
-            return ClusterVersion::V3;
-        }
-        if self.needs_schema() { ClusterVersion::V2 } else { ClusterVersion::V1 }
-    }
-
     fn needs_schema(&self) -> bool {
         self.schema != PUBLIC && !INTERNAL.contains(&self.schema.as_str())
     }

@@ -203,16 +203,6 @@ impl User {
     }
 }
 
-impl UserChange {
-    pub(super) fn has_scram_verifier(&self) -> bool {
-        match self {
-            Self::Create { password_hash: Some(stored), .. }
-            | Self::Alter { password_hash: Update::Set(stored), .. } => User::split_hash(stored).1.is_some(),
-            _ => false,
-        }
-    }
-}
-
 /// What happens to an optional attribute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -32,9 +32,6 @@
 use ancho_core::{
     error::{Error, Result},
     release::ClusterVersion,
-    spec::DatasetSpec,
-    storable::INTERVAL,
-    table_options::{REORDER, SPREAD, has_new_tuning, undo::UNDO_RETENTION},
 };
 
 use super::{
@@ -47,129 +44,96 @@ impl Command {
     /// The oldest cluster version at which this command may enter the log.
     #[must_use]
     pub fn since(&self) -> ClusterVersion {
+        // No wildcard: the author of a new command has to decide.
         match self {
-            Self::Named { command, .. } => command.since(),
-            Self::CreateTable(table) if table.params.contains_key(super::KEY_NAME) => ClusterVersion::V4,
-            Self::SetParams { params, .. } if params.contains_key(super::KEY_NAME) => ClusterVersion::V4,
-            Self::CreateTable(table)
-                if table.dataset.is_none() && super::Generation::stores_sequences(&table.params) =>
-            {
-                ClusterVersion::V4
-            }
-            Self::AlterGeneration(change) if change.generation.names_sequences() => ClusterVersion::V4,
-            Self::CreateTable(table) if table.params.contains_key(REORDER) => ClusterVersion::V4,
-            Self::SetParams { params, .. } if params.contains_key(REORDER) => ClusterVersion::V4,
-            Self::CreateTable(table) if table.dataset.is_none() && table.params.contains_key(super::GENERATION) => {
-                ClusterVersion::V3
-            }
-            Self::CreateTable(table) if table.schema.0.fields().iter().any(|f| *f.data_type() == INTERVAL) => {
-                ClusterVersion::V3
-            }
-            Self::AlterColumns { change, .. } => change.since(),
-            Self::AlterGeneration(change) => change.base.since().max(ClusterVersion::V3),
-            Self::Draw(_) => ClusterVersion::V3,
-            Self::Undo(_) => ClusterVersion::V3,
-            Self::CommitDefinitions { definitions, .. } => definitions.since(),
-            Self::CreateTable(table) if table.params.contains_key(UNDO_RETENTION) => ClusterVersion::V3,
-            Self::SetParams { params, .. } if params.contains_key(UNDO_RETENTION) => ClusterVersion::V3,
-            Self::LayOutEmpty { .. } => ClusterVersion::V3,
-            Self::CreateTable(table) if table.params.contains_key(SPREAD) => ClusterVersion::V3,
-            Self::SetParams { params, .. } if params.contains_key(SPREAD) => ClusterVersion::V3,
-            Self::CreateTable(table) if has_new_tuning(&table.params) => ClusterVersion::V2,
-            Self::SetParams { params, .. } if has_new_tuning(params) => ClusterVersion::V2,
-            Self::CreateTable(table) => {
-                let named = definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition));
-                named.max(table.name.since()).max(super::constraints::since(&table.params))
-            }
-            Self::AlterConstraints(change) if change.constraints.details != Default::default() => ClusterVersion::V4,
-            Self::AlterConstraints(change) => change.since(),
-            Self::AbortWrites { .. } | Self::SetResultsCache { .. } => ClusterVersion::V3,
-            Self::Relayout(change) if matches!(**change, super::relayout::RelayoutChange::Grow { .. }) => {
-                ClusterVersion::V4
-            }
-            Self::Relayout(_) | Self::Backups(_) | Self::SourceCatalog(_) => ClusterVersion::V3,
-            Self::RenameTable { to, .. } => to.since(),
-            Self::ChangeObjects(change) => change.subject().since().max(ClusterVersion::V2),
-            Self::CommitWrite { refreshed, .. } => {
-                definition_since(refreshed.as_ref().map(|dataset| &dataset.definition))
-            }
-            Self::SetParams { definition, .. } => definition_since(definition.as_ref()),
-            Self::AwaitDataset { dataset, .. } => definition_since(Some(&dataset.definition)),
-            // The way out of version 1. Release 0.1.0 cannot read it, so its proposer first asks every scheduler.
-            Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
-            Self::BeginTimeline { .. } | Self::AwaitRestore { .. } => ClusterVersion::V2,
-            Self::Restore(restore) => restore.since(),
-            Self::Users(change) if change.has_scram_verifier() => ClusterVersion::V3,
-            Self::GrantReadFiles { .. } | Self::TakeOverFromOriginal {} => ClusterVersion::V3,
-            Self::WithReads { command, .. } if matches!(**command, Self::CommitGroup { .. }) => ClusterVersion::V3,
-            Self::WithPositions { command, .. }
+            // These raise an older cluster, which takes no others.
+            Self::RaiseClusterVersion { .. } | Self::ExecutorStopped { .. } => ClusterVersion::V1,
+            Self::Named { command, .. }
+            | Self::WithPositions { command, .. }
             | Self::WithReads { command, .. }
             | Self::InRefresh { command, .. }
             | Self::WithOutbox { command, .. }
             | Self::Owned { command, .. }
-            | Self::CommitGroup { command, .. } => command.since().max(ClusterVersion::V2),
-            Self::SetPositions { .. }
-            | Self::Reserve { .. }
-            | Self::Subscribe { .. }
-            | Self::Unsubscribe { .. }
-            | Self::DiscardPending { .. }
-            | Self::Refresh { .. }
-            | Self::Users(_)
-            | Self::Grants(_)
-            | Self::ChangeLoaded { .. }
-            | Self::DropEmptyPartitions { .. }
-            | Self::ForgetColdTier { .. }
-            | Self::SchedulerStarted { .. } => ClusterVersion::V2,
-            Self::SetRooms { .. } | Self::NameExecutor { .. } | Self::AssignStreams { .. } | Self::Streams(_) => {
-                ClusterVersion::V3
-            }
-            Self::WorkloadClasses(_)
-            | Self::Access(_)
-            | Self::Departures(_)
-            | Self::Locks(_)
-            | Self::Sequences(_)
-            | Self::Counter(_)
-            | Self::Enums(_)
-            | Self::Policies(_)
-            | Self::ExpireSnapshots { .. }
-            | Self::RecordCheckpoints { .. }
-            | Self::SetInputIndexes { .. }
-            | Self::Functions(_) => ClusterVersion::V4,
+            | Self::CommitGroup { command, .. } => command.since(),
+            Self::CommitDefinitions { definitions, .. } => definitions.since(),
             #[cfg(test)]
             Self::Probe(since) => *since,
-            Self::InitCluster { .. }
-            | Self::RegisterExecutor { .. }
-            | Self::ExecutorDown { .. }
-            | Self::ExecutorStopped { .. }
-            | Self::ReportLoaded { .. }
+            Self::AbandonLoad { .. }
+            | Self::AbortWrites { .. }
+            | Self::AcceptLoss { .. }
+            | Self::Access(_)
+            | Self::AdvanceMoves { .. }
+            | Self::AlterColumns { .. }
+            | Self::AlterConstraints(_)
+            | Self::AlterGeneration(_)
+            | Self::AssignStreams { .. }
+            | Self::AwaitDataset { .. }
+            | Self::AwaitRestore { .. }
+            | Self::Backups(_)
+            | Self::BeginTimeline { .. }
+            | Self::ChangeLoaded { .. }
+            | Self::ChangeObjects(_)
+            | Self::ChangeReplicas { .. }
+            | Self::CommitTransaction { .. }
+            | Self::CommitWrite { .. }
+            | Self::Counter(_)
+            | Self::CreateTable(_)
+            | Self::Departures(_)
+            | Self::DiscardPending { .. }
+            | Self::DistrustSnapshot { .. }
+            | Self::Draw(_)
+            | Self::DropEmptyPartitions { .. }
             | Self::DropTable { .. }
             | Self::EnsurePartitions { .. }
-            | Self::Place { .. }
-            | Self::ChangeReplicas { .. }
-            | Self::StartMoves { .. }
-            | Self::AdvanceMoves { .. }
-            | Self::CommitTransaction { .. }
-            | Self::RenewLoad { .. }
-            | Self::AbandonLoad { .. }
-            | Self::SetDraining { .. }
-            | Self::AcceptLoss { .. }
-            | Self::RemoveExecutor { .. }
-            | Self::SetSnapshotLocation { .. }
-            | Self::DistrustSnapshot { .. }
-            | Self::TakeSnapshotLease { .. }
-            | Self::RenewSnapshotLease { .. }
-            | Self::ReleaseSnapshotLease { .. }
-            | Self::RecordSnapshot { .. }
+            | Self::Enums(_)
+            | Self::ExecutorDown { .. }
+            | Self::ExpireSnapshots { .. }
+            | Self::ForgetColdTier { .. }
             | Self::ForgetDropped { .. }
-            | Self::NoteTrouble { .. } => ClusterVersion::V1,
+            | Self::Functions(_)
+            | Self::GrantReadFiles { .. }
+            | Self::Grants(_)
+            | Self::InitCluster { .. }
+            | Self::LayOutEmpty { .. }
+            | Self::Locks(_)
+            | Self::NameExecutor { .. }
+            | Self::NoteTrouble { .. }
+            | Self::Place { .. }
+            | Self::Policies(_)
+            | Self::RecordCheckpoints { .. }
+            | Self::RecordSnapshot { .. }
+            | Self::Refresh { .. }
+            | Self::RegisterExecutor { .. }
+            | Self::Relayout(_)
+            | Self::ReleaseSnapshotLease { .. }
+            | Self::RemoveExecutor { .. }
+            | Self::RenameTable { .. }
+            | Self::RenewLoad { .. }
+            | Self::RenewSnapshotLease { .. }
+            | Self::ReportLoaded { .. }
+            | Self::Reserve { .. }
+            | Self::Restore(_)
+            | Self::SchedulerStarted { .. }
+            | Self::Sequences(_)
+            | Self::SetDraining { .. }
+            | Self::SetInputIndexes { .. }
+            | Self::SetParams { .. }
+            | Self::SetPositions { .. }
+            | Self::SetResultsCache { .. }
+            | Self::SetRooms { .. }
+            | Self::SetSnapshotLocation { .. }
+            | Self::SourceCatalog(_)
+            | Self::StartMoves { .. }
+            | Self::Streams(_)
+            | Self::Subscribe { .. }
+            | Self::TakeOverFromOriginal { .. }
+            | Self::TakeSnapshotLease { .. }
+            | Self::Undo(_)
+            | Self::Unsubscribe { .. }
+            | Self::Users(_)
+            | Self::WorkloadClasses(_) => ClusterVersion::V4,
         }
     }
-}
-
-/// A definition that cannot be read is only stored and compared, which every release does alike.
-fn definition_since(definition: Option<&String>) -> ClusterVersion {
-    let spec = definition.and_then(|text| DatasetSpec::from_definition(text).ok());
-    spec.map_or(ClusterVersion::V1, |spec| spec.since())
 }
 
 impl Executor {

@@ -13,9 +13,9 @@ use crate::{
 const POLICY: GrowthPolicy = GrowthPolicy { rows: 1000, bytes: 1 << 20 };
 
 /// A keyless table on two executors whose partitions have so many rows.
-fn table_of(version: ClusterVersion, rows: &[u64]) -> (Cluster, TableId) {
+fn table_of(rows: &[u64]) -> (Cluster, TableId) {
     let mut cluster = Cluster::with_executors(&["a", "b"]);
-    cluster.0.cluster_version = version;
+    cluster.0.cluster_version = ancho_core::release::ClusterVersion::V4;
     let mut new = new_table("t", rows.len() as u32, &["a", "b"]);
     new.partition_spec = AutoLayout { count: rows.len() as u32, by: SpreadBy::Runs(8) }.spec();
     if rows.len() == 1 {
@@ -30,7 +30,6 @@ fn table_of(version: ClusterVersion, rows: &[u64]) -> (Cluster, TableId) {
 
 fn apply(cluster: &mut Cluster, change: RelayoutChange) {
     let command = Command::Relayout(Box::new(change));
-    assert_eq!(command.since(), ClusterVersion::V4);
     let mut request = Request { id: ancho_core::ids::RequestId::new(), now_ms: 0, command };
     stamp(&cluster.0, &mut request, 1);
     cluster.ok(request.command);
@@ -42,40 +41,35 @@ fn rotation(cluster: &Cluster, table: TableId, overwrites: bool) -> Option<Rotat
 
 #[test]
 fn only_a_few_oversized_partitions_are_copied() {
-    let (old, new) = (ClusterVersion::V3, ClusterVersion::V4);
     // More than 64 MiB in each, at 10 bytes a row.
     let full = [7_000_000; 16];
-    for (version, rows, added, copied_into) in [
-        (new, [1000].as_slice(), None, None),
-        (new, &[1001], Some(15), None),
-        (old, &[1001], None, Some(16)),
-        (new, &[1999], Some(15), None),
-        (new, &[2000], None, Some(16)),
-        (new, &[600, 600], Some(14), None),
-        (new, &[5000, 5000], None, None),
-        (new, &[5000; 16], None, None),
-        (new, &full, Some(48), None),
-        (old, &full, None, Some(64)),
-        (new, &[1, 1], None, Some(1)),
+    for (rows, added, copied_into) in [
+        ([1000].as_slice(), None, None),
+        (&[1001], Some(15), None),
+        (&[1999], Some(15), None),
+        (&[2000], None, Some(16)),
+        (&[600, 600], Some(14), None),
+        (&[5000, 5000], None, None),
+        (&[5000; 16], None, None),
+        (&full, Some(48), None),
+        (&[1, 1], None, Some(1)),
     ] {
-        let (cluster, table) = table_of(version, rows);
+        let (cluster, table) = table_of(rows);
         let table = &cluster.0.tables[&table];
         let found = POLICY.growth(&cluster.0, table).map(|change| match change {
             RelayoutChange::Grow { partitions, .. } => partitions.len(),
             other => panic!("{other:?}"),
         });
-        assert_eq!((found, POLICY.due(&cluster.0, table)), (added, copied_into), "{version} {rows:?}");
+        assert_eq!((found, POLICY.due(&cluster.0, table)), (added, copied_into), "{rows:?}");
     }
 }
 
 #[test]
 fn a_first_load_gets_all_partitions_and_fills_one_for_each_executor_at_a_time() {
     let size = Size { rows: 5000, bytes: 1 << 20 };
-    for (version, count) in [(ClusterVersion::V3, 2), (ClusterVersion::V4, 16)] {
-        let (cluster, table) = table_of(version, &[0]);
-        assert_eq!(POLICY.for_load(&cluster.0, &cluster.0.tables[&table], size), Some(count));
-    }
-    let (cluster, table) = table_of(ClusterVersion::V4, &[0; 16]);
+    let (cluster, table) = table_of(&[0]);
+    assert_eq!(POLICY.for_load(&cluster.0, &cluster.0.tables[&table], size), Some(16));
+    let (cluster, table) = table_of(&[0; 16]);
     let window = |bytes| POLICY.window(&cluster.0, &cluster.0.tables[&table], Size { rows: 0, bytes }, false);
     let width = |bytes| window(bytes).map(|window| window.partitions);
     assert_eq!([0, 1 << 20, 32 << 20].map(width), [None, Some(2), None]);
@@ -86,7 +80,7 @@ fn a_first_load_gets_all_partitions_and_fills_one_for_each_executor_at_a_time() 
 
 #[test]
 fn a_window_knows_the_rows_that_the_table_will_have() {
-    let (cluster, table) = table_of(ClusterVersion::V4, &[100; 16]);
+    let (cluster, table) = table_of(&[100; 16]);
     let window =
         |overwrites| POLICY.window(&cluster.0, &cluster.0.tables[&table], Size { rows: 7, bytes: 1 }, overwrites);
     assert_eq!([false, true].map(|overwrites| window(overwrites).unwrap().table_rows), [1607, 7]);
@@ -94,7 +88,7 @@ fn a_window_knows_the_rows_that_the_table_will_have() {
 
 #[test]
 fn growth_keeps_the_first_partition_and_the_writes_under_way() {
-    let (mut cluster, table) = table_of(ClusterVersion::V4, &[1001]);
+    let (mut cluster, table) = table_of(&[1001]);
     let (before, staged) = (cluster.0.tables[&table].clone(), cluster.part(table, 0, 5));
     let growth = POLICY.growth(&cluster.0, &before).unwrap();
     apply(&mut cluster, growth.clone());
@@ -113,7 +107,7 @@ fn growth_keeps_the_first_partition_and_the_writes_under_way() {
 
 #[test]
 fn a_small_table_grows_for_a_large_write_and_does_not_shrink_before_its_commit() {
-    let (mut cluster, table) = table_of(ClusterVersion::V4, &[10]);
+    let (mut cluster, table) = table_of(&[10]);
     let growth = |rows, overwrites| {
         POLICY.growth_for(&cluster.0, &cluster.0.tables[&table], Size { rows, bytes: 0 }, overwrites)
     };
@@ -125,7 +119,7 @@ fn a_small_table_grows_for_a_large_write_and_does_not_shrink_before_its_commit()
 
 #[test]
 fn growth_is_skipped_once_the_table_is_to_be_copied() {
-    let (mut cluster, table) = table_of(ClusterVersion::V4, &[1001]);
+    let (mut cluster, table) = table_of(&[1001]);
     let growth = POLICY.growth(&cluster.0, &cluster.0.tables[&table]).unwrap();
     let spec = PartitionSpec::new(vec!["bucket(4, k)".into()]);
     cluster.ok(Command::Relayout(Box::new(RelayoutChange::Request {
@@ -136,10 +130,4 @@ fn growth_is_skipped_once_the_table_is_to_be_copied() {
     })));
     apply(&mut cluster, growth);
     assert_eq!(cluster.0.tables[&table].partitions.len(), 1);
-}
-
-#[test]
-fn writes_have_no_rotation_below_cluster_version_4() {
-    let (cluster, table) = table_of(ClusterVersion::V3, &[600, 0]);
-    assert_eq!(rotation(&cluster, table, false), None);
 }

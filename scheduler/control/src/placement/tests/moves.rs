@@ -98,11 +98,11 @@ fn moves_take_only_the_room_that_there_is() {
 }
 
 /// One executor with 16 partitions of 1 GiB in a table with a journal, and one that has joined with room for 1 GiB.
-fn larger_than_the_disks(version: ClusterVersion) -> (ClusterState, TableId) {
+fn larger_than_the_disks() -> (ClusterState, TableId) {
     let mut state = cluster(1);
     let table = create(&mut state, new_table("t", 16, &[]));
     fill(&mut state, table, 1 << 30);
-    apply(&mut state, Command::RaiseClusterVersion { to: version });
+    apply(&mut state, Command::RaiseClusterVersion { to: ClusterVersion::V4 });
     let location = SnapshotLocation::parse("s3://lake/state", &BTreeMap::new()).unwrap();
     apply(&mut state, Command::SetSnapshotLocation { location });
     apply(&mut state, register("e1", "1"));
@@ -112,8 +112,7 @@ fn larger_than_the_disks(version: ClusterVersion) -> (ClusterState, TableId) {
 
 #[test]
 fn a_table_that_exceeds_the_disks_is_balanced_by_its_size_and_stays_so() {
-    assert!(due(&larger_than_the_disks(ClusterVersion::V3).0, &policy()).is_empty());
-    let (mut state, table) = larger_than_the_disks(ClusterVersion::V4);
+    let (mut state, table) = larger_than_the_disks();
     let plan = due(&state, &policy());
     carry_out(&mut state, &plan);
     assert_eq!(spread(&state, table), (8, 8));
@@ -125,7 +124,7 @@ fn a_table_that_exceeds_the_disks_is_balanced_by_its_size_and_stays_so() {
 
 #[test]
 fn indexes_key_filters_and_tables_without_a_journal_need_room() {
-    let (state, id) = larger_than_the_disks(ClusterVersion::V4);
+    let (state, id) = larger_than_the_disks();
     let local_mib = |key: &[&str], (name, value): (&str, &str), rows: u64| {
         let mut table = Table::clone(&state.tables[&id]);
         table.primary_key = key.iter().map(ToString::to_string).collect();
@@ -147,9 +146,6 @@ fn free_space_is_recorded_only_when_it_matters() {
     let mut state = cluster(1);
     let table = create(&mut state, whole("t"));
     fill(&mut state, table, 1000);
-    state.cluster_version = ClusterVersion::V2;
-    assert!(state.room_update(&disks(0)).is_none());
-    state.cluster_version = ClusterVersion::V3;
     for (free, room) in [(5000, None), (900, Some(800)), (850, Some(800)), (99, Some(0)), (0, Some(0)), (5000, None)] {
         if let Some(command) = state.room_update(&disks(free)) {
             apply(&mut state, command);

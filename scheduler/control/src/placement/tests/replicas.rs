@@ -135,7 +135,6 @@ fn only_the_tables_of_a_query_limit_its_replicas() {
 #[test]
 fn primaries_become_even_after_a_failover() {
     let (mut cluster, policy) = (Cluster::with_executors(&["a", "b", "c"]), PlacementPolicy::default());
-    cluster.0.cluster_version = ancho_core::release::ClusterVersion::V3;
     let tables = ["t", "u"].map(|name| cluster.table_with(name, 12, ("replicas", "3")));
     for table in tables {
         cluster.ok(write(table, WriteId::new(), (0..12).map(|number| cluster.replicated(table, number)).collect()));

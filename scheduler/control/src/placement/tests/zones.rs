@@ -16,7 +16,7 @@ impl Cluster {
     fn in_zones(zones: &str) -> Self {
         let mut cluster = Self::default();
         cluster.set_zones(zones);
-        cluster.0.cluster_version = ClusterVersion::V3;
+        cluster.0.cluster_version = ClusterVersion::V4;
         cluster
     }
 
@@ -75,16 +75,13 @@ impl Cluster {
 }
 
 #[test]
-fn replicas_move_apart_once_zones_are_known_and_the_upgrade_is_final() {
+fn replicas_move_apart_once_zones_are_known() {
     let mut cluster = Cluster::in_zones("----");
     let table = cluster.written_table(8, 2);
     assert_eq!((cluster.converge(), cluster.critical_zones(table).as_str()), (0, ""));
     cluster.set_zones("xx--");
     assert_eq!((cluster.converge(), cluster.critical_zones(table).as_str()), (0, "x"));
-    cluster.0.cluster_version = ClusterVersion::V2;
     cluster.set_zones("xxyy");
-    assert_eq!((cluster.converge(), cluster.critical_zones(table).as_str()), (0, "xy"));
-    cluster.0.cluster_version = ClusterVersion::V3;
     assert_eq!((cluster.converge(), cluster.critical_zones(table).as_str()), (4, ""));
 }
 

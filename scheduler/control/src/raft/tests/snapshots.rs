@@ -1,4 +1,4 @@
-//! When a snapshot is taken, and how each cluster version stores it.
+//! When a snapshot is taken, and how it is stored.
 use std::{fs, path::Path, sync::Arc};
 
 use ancho_core::{ids::RequestId, release::ClusterVersion};
@@ -17,9 +17,10 @@ fn open(dir: &Path) -> (Database, SnapshotStore) {
     (db.clone(), SnapshotStore::new(db))
 }
 
-fn state_at(version: ClusterVersion) -> Arc<ClusterState> {
+fn sample_state() -> Arc<ClusterState> {
     let mut state = ClusterState::default();
-    let raise = Request { id: RequestId::new(), now_ms: 0, command: Command::RaiseClusterVersion { to: version } };
+    let raise =
+        Request { id: RequestId::new(), now_ms: 0, command: Command::RaiseClusterVersion { to: ClusterVersion::V4 } };
     for request in [raise].into_iter().chain((0..TABLES).map(|number| create_table(&format!("t{number}")))) {
         state.apply(request).outcome.expect("applied");
     }
@@ -32,23 +33,9 @@ fn meta_at(index: u64) -> SnapshotMeta {
 }
 
 #[tokio::test]
-async fn only_version_3_is_compressed() {
-    let dir = tempfile::tempdir().expect("directory");
-    for (index, version, kind) in [(1, ClusterVersion::V2, "text"), (2, ClusterVersion::V3, "blob")] {
-        let ((db, store), state) = (open(dir.path()), state_at(version));
-        store.save(&meta_at(index), Arc::clone(&state)).await.expect("save");
-        let kinds = "SELECT group_concat(DISTINCT typeof(text)) FROM snapshot_chunks";
-        let stored: String = db.run(move |c| c.query_row(kinds, [], |row| row.get(0))).await.expect("chunks");
-        assert_eq!(stored, kind);
-        assert_eq!(SnapshotStore::new(db.clone()).current().await.expect("read").expect("stored").snapshot, state);
-        db.close().await;
-    }
-}
-
-#[tokio::test]
 async fn a_snapshot_is_due_once_the_log_outweighs_the_last_also_after_a_restart() {
     let dir = tempfile::tempdir().expect("directory");
-    let ((db, store), state) = (open(dir.path()), state_at(ClusterVersion::V3));
+    let ((db, store), state) = (open(dir.path()), sample_state());
     let tenth = "x".repeat(serde_json::to_vec(&*state).expect("JSON").len().div_ceil(10));
     db.append((1..=30).map(|index| (index, tenth.clone())).collect(), Box::new(drop)).expect("queued");
     let mut taken = Vec::new();
@@ -61,7 +48,7 @@ async fn a_snapshot_is_due_once_the_log_outweighs_the_last_also_after_a_restart(
     assert_eq!(taken, [1, 11, 21]);
 
     let restarted = SnapshotStore::new(db.clone());
-    restarted.current().await.expect("read");
+    assert_eq!(restarted.current().await.expect("read").expect("stored").snapshot, state);
     assert!(!restarted.is_due(30).await.expect("measured"));
     db.append(vec![(31, tenth)], Box::new(drop)).expect("queued");
     assert!(restarted.is_due(31).await.expect("measured"));

@@ -81,7 +81,7 @@ fn an_executor_learns_at_once_that_it_has_the_only_copy() {
 #[test]
 fn a_copy_becomes_urgent_when_its_source_stops() {
     let mut cluster = Cluster::with_executors(&["a", "b"]);
-    cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V4 });
+    cluster.ok(Command::RaiseClusterVersion { to: ancho_core::release::ClusterVersion::V4 });
     let table = cluster.create(new_table("t", 1, &["b"]));
     cluster.ok(write(table, WriteId::new(), vec![cluster.part(table, 0, 5)]));
     let partition = cluster.partition(table, 0).id;
@@ -100,19 +100,6 @@ fn a_copy_becomes_urgent_when_its_source_stops() {
 }
 
 #[test]
-fn an_executor_of_an_older_release_gets_everything_each_time() {
-    let mut cluster = Cluster::with_executors(&["a"]);
-    let table = cluster.create(new_table("t", 3, &["a"]));
-    let mut feed = Feed::new(&hello("0.1.0".into()));
-    for due in [Due::Now, Due::Versions] {
-        feed.observe(&Arc::new(cluster.0.clone()));
-        assert_eq!(feed.due(), due);
-        assert_eq!(feed.messages(), [Down::Assignments(assignments(&cluster.0, &id("a")))]);
-        cluster.ok(write(table, WriteId::new(), vec![cluster.part(table, 0, 5)]));
-    }
-}
-
-#[test]
 fn many_assignments_go_in_messages_of_bounded_size() {
     let assignment = v1::Assignment { partition: "k".repeat(3_000), ..Default::default() };
     let partitions = vec![v1::PartitionChange { assignment: Some(assignment), known_commits: 0 }; 1_000];
@@ -124,7 +111,7 @@ fn many_assignments_go_in_messages_of_bounded_size() {
 }
 
 #[test]
-fn the_log_gets_only_what_changed_in_a_report_once_the_cluster_version_allows() {
+fn the_log_gets_only_what_changed_in_a_report() {
     let mut cluster = Cluster::with_executors(&["a"]);
     cluster.create(new_table("t", 100, &["a"]));
     cluster.load_all();
@@ -141,9 +128,6 @@ fn the_log_gets_only_what_changed_in_a_report_once_the_cluster_version_allows() 
     assert!(!claims.take_changes(&changes(4, vec![8])), "one is missing");
     assert!(claims.take_changes(&changes(3, vec![7])));
 
-    let Correction::Write(command) = claims.check(&cluster.0) else { panic!() };
-    assert!(matches!(&*command, Command::ReportLoaded { loaded, .. } if loaded.len() == 99));
-    cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V2 });
     let Correction::Write(command) = claims.check(&cluster.0) else { panic!() };
     let Command::ChangeLoaded { removed, loaded, .. } = &*command else { panic!("{command:?}") };
     assert_eq!((removed.clone(), loaded.len()), (vec![PartitionId(7)], 0));

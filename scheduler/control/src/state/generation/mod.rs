@@ -87,18 +87,6 @@ impl Generation {
         self.identities.is_empty() && self.expressions.is_empty() && self.sequences.is_empty()
     }
 
-    /// Whether it needs cluster version 4.
-    #[must_use]
-    pub(super) fn names_sequences(&self) -> bool {
-        !self.sequences.is_empty() || self.identities.values().any(|identity| identity.serial.is_some())
-    }
-
-    /// The same for the parameters of a table.
-    pub(super) fn stores_sequences(params: &BTreeMap<String, String>) -> bool {
-        let stored = params.get(GENERATION).and_then(|json| serde_json::from_str::<Self>(json).ok());
-        stored.is_some_and(|stored| stored.names_sequences())
-    }
-
     /// Whether this is an identity or a generated column.
     #[must_use]
     pub fn has(&self, column: &str) -> bool {
@@ -319,7 +307,7 @@ impl ClusterState {
 
 #[cfg(test)]
 mod tests {
-    use ancho_core::{error::ErrorKind, release::ClusterVersion};
+    use ancho_core::error::ErrorKind;
 
     use super::*;
     use crate::state::{
@@ -332,7 +320,6 @@ mod tests {
         let (mut cluster, mut new) = (Cluster::with_executors(&["a"]), new_table("t", 1, &["a"]));
         let identities = BTreeMap::from([("k".to_owned(), Identity::new(IdentityKind::Always))]);
         Generation { identities, ..Generation::default() }.store(&mut new.params).unwrap();
-        assert_eq!(Command::CreateTable(Box::new(new.clone())).since(), ClusterVersion::V3);
         let table = cluster.create(new);
         let draw = Draw { table, schema_version: 0, column: "k".to_owned(), count: 3, past: None, verifies: false };
         assert_eq!(cluster.ok(Command::Draw(draw.clone())), Outcome::Drawn { first: 1 });

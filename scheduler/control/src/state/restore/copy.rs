@@ -4,11 +4,9 @@
 //! from the original's locations, follows no change stream and writes to no source.
 use ancho_core::{
     error::{Error, Result},
-    release::ClusterVersion,
     snapshot::{SnapshotLocation, address::Address},
 };
 
-use super::Restore;
 use crate::state::{apply::Applied, catalog::Catalog, cluster::ClusterState, command::Outcome};
 
 const REMEDY: &str = "once the original cluster is gone for good, run `ancho cluster restore --take-over`";
@@ -24,12 +22,6 @@ impl Catalog {
     #[must_use]
     pub fn is_copy(&self) -> bool {
         self.cluster.original.is_some()
-    }
-}
-
-impl Restore {
-    pub(in crate::state) fn since(&self) -> ClusterVersion {
-        if self.catalog.as_ref().is_some_and(Catalog::is_copy) { ClusterVersion::V3 } else { ClusterVersion::V2 }
     }
 }
 

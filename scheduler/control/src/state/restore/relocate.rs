@@ -277,7 +277,7 @@ impl Relocation {
 
 #[cfg(test)]
 mod tests {
-    use ancho_core::{error::ErrorKind, release::ClusterVersion, snapshot::StoredObject, spec::ClusterSpec};
+    use ancho_core::{error::ErrorKind, snapshot::StoredObject, spec::ClusterSpec};
     use uuid::Uuid;
 
     use super::*;
@@ -330,7 +330,6 @@ mod tests {
         relocation.apply(&mut catalog, &mut [])?;
         let restore =
             Restore { timeline: Uuid::new_v4(), catalog: Some(catalog), trusts_journals: false, inventories: vec![] };
-        assert_eq!(restore.since() == ClusterVersion::V3, is_copy);
         let mut state = ClusterState::default();
         let report = state.restore(restore, 0)?;
         Ok((state, report.missing.len()))

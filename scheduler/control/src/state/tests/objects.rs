@@ -65,7 +65,6 @@ fn cycles_and_deep_nesting_are_refused() {
 fn a_schema_goes_with_its_tables_and_the_views_on_them() {
     let mut cluster = cluster();
     let create = Command::CreateTable(Box::new(table("s.t")));
-    assert_eq!(create.since(), ClusterVersion::V2);
     assert_eq!(cluster.refused(create).message, "schema s does not exist");
     cluster.ok(change(ObjectChange::CreateSchema { name: "s".into(), if_not_exists: false }));
     cluster.create(table("s.t"));

@@ -91,7 +91,6 @@ fn a_group_of_inserts_can_depend_on_a_whole_table() {
         let requests = vec![WriteRequest { id: format!("r{partition}"), rows: 5, statement: None }];
         with(Command::CommitGroup { requests, command: Box::new(insert(&cluster, t, partition)) }, &whole)
     });
-    assert_eq!(first.since(), ancho_core::release::ClusterVersion::V3);
     let outcome = cluster.ok(first.clone());
     assert!(matches!(outcome, Outcome::Committed { .. }));
     assert_eq!(cluster.ok(first), outcome);
