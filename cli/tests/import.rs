@@ -130,7 +130,7 @@ fn takes_format_options(cluster: &Cluster) {
     cluster.bad(&["import", "latin.txt", "--delimiter", "ab"], &["csv_delimiter (--delimiter): "]);
     cluster.write("days.csv", b"id,day\n1,01/02/2024\n2,03/04/2024\n");
     cluster.bad(&["import", "days.csv"], &["csv_date_format (--date-format)", "as TEXT (--type COLUMN=TYPE)"]);
-    let flags = ["--format=csv", "--csv-encoding=windows-1252", "--date-format=%d.%m.%Y", "--null=-", "--type=id=TEXT"];
+    let flags = ["--format=csv", "--encoding=windows-1252", "--date-format=%d.%m.%Y", "--null=-", "--type=id=TEXT"];
     cluster.good(&[&["import", "latin.txt"][..], &flags[..]].concat());
     let rows = cluster.rows("SELECT length(id), name, day FROM latin ORDER BY id");
     assert_eq!(rows, "1,Müller,2024-02-01\n1,,2024-04-03\n");

@@ -24,7 +24,6 @@ pub enum SnapshotCommand {
     /// Publish what a table holds now; nothing is done if the newest snapshot is that
     Create(TableArgs),
     /// Give those who read what is published this snapshot, until it is unpinned
-    #[command(alias = "set-snapshot")]
     Pin(SnapshotArgs),
     /// Give them the newest snapshot again
     Unpin(TableArgs),

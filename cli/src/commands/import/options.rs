@@ -9,60 +9,59 @@ use ancho_core::{
 
 use super::workbook::SheetOptions;
 
-/// Each flag has an alias named after the dataset parameter.
 #[derive(Debug, Clone, Default, clap::Args)]
 #[command(next_help_heading = "File options")]
 pub(super) struct FileOptions {
     /// Format of the files; by default their extension decides (`file_format` in messages)
-    #[arg(long, alias = "file-format", value_parser = ["parquet", "csv", "tsv", "jsonl", "json", "ndjson", "geojson", "vortex"])]
+    #[arg(long, value_parser = ["parquet", "csv", "tsv", "jsonl", "json", "ndjson", "geojson", "vortex"])]
     format: Option<String>,
     /// Read only the files of directories and patterns that have this extension (`file_extension`)
-    #[arg(long, alias = "file-extension", value_name = "EXT")]
+    #[arg(long, value_name = "EXT")]
     extension: Option<String>,
     /// Compression of text files: gzip, zstd or none; detected by default (`file_compression_type`)
-    #[arg(long, alias = "file-compression-type", value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     compression: Option<String>,
     /// Encoding of text files, such as windows-1252; by default a BOM decides, else UTF-8 (`csv_encoding`)
-    #[arg(long, alias = "csv-encoding", value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     encoding: Option<String>,
     /// Character between CSV fields, `\t` for a tab; detected by default (`csv_delimiter`)
-    #[arg(long, alias = "csv-delimiter", value_name = "CHAR")]
+    #[arg(long, value_name = "CHAR")]
     delimiter: Option<String>,
     /// Character around CSV fields; a double quote by default, and `''` for none (`csv_quote`)
-    #[arg(long, alias = "csv-quote", value_name = "CHAR")]
+    #[arg(long, value_name = "CHAR")]
     quote: Option<String>,
     /// Character before a quote inside quotes; by default the quote is doubled (`csv_escape`)
-    #[arg(long, alias = "csv-escape", value_name = "CHAR")]
+    #[arg(long, value_name = "CHAR")]
     escape: Option<String>,
     /// Character that starts a CSV line to skip (`csv_comment`)
-    #[arg(long, alias = "csv-comment", value_name = "CHAR")]
+    #[arg(long, value_name = "CHAR")]
     comment: Option<String>,
     /// The first CSV line holds values, not column names; detected by default (`csv_has_header`)
     #[arg(long)]
     pub(super) no_header: bool,
     /// CSV field that means NULL; may be repeated (`csv_null`)
-    #[arg(long, alias = "csv-null", value_name = "TEXT", allow_hyphen_values = true)]
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     null: Vec<String>,
     /// Lines to skip above the CSV header; by default a title is detected (`csv_skip_rows`)
-    #[arg(long, alias = "csv-skip-rows", value_name = "N")]
+    #[arg(long, value_name = "N")]
     skip: Option<usize>,
     /// Rows to skip below the CSV header, such as one of units (`csv_skip_after_header`)
-    #[arg(long, alias = "csv-skip-after-header", value_name = "N", conflicts_with = "no_header")]
+    #[arg(long, value_name = "N", conflicts_with = "no_header")]
     skip_after_header: Option<usize>,
     /// Lines to skip at the end of a CSV file (`csv_skip_footer`)
-    #[arg(long, alias = "csv-skip-footer", value_name = "N")]
+    #[arg(long, value_name = "N")]
     skip_footer: Option<usize>,
     /// The fields that a CSV row lacks at its end are NULL (`csv_null_padding`)
-    #[arg(long, alias = "csv-null-padding")]
+    #[arg(long)]
     null_padding: bool,
     /// Format of dates, such as %d.%m.%Y (`csv_date_format`)
-    #[arg(long, alias = "csv-date-format", value_name = "FORMAT")]
+    #[arg(long, value_name = "FORMAT")]
     date_format: Option<String>,
     /// Format of timestamps, such as "%d.%m.%Y %H:%M" (`csv_timestamp_format`)
-    #[arg(long, alias = "csv-timestamp-format", value_name = "FORMAT")]
+    #[arg(long, value_name = "FORMAT")]
     timestamp_format: Option<String>,
     /// Decimal separator of CSV numbers: a point or a comma (`csv_decimal_separator`)
-    #[arg(long, alias = "csv-decimal-separator", value_name = "CHAR")]
+    #[arg(long, value_name = "CHAR")]
     decimal_separator: Option<String>,
     /// Where a JSON document has its rows, such as data or result.items (`json_path`)
     #[arg(long, value_name = "PATH")]

@@ -28,8 +28,8 @@ fn it_lives_on_the_snapshots_of_its_predecessor_and_takes_them_over() {
             ancho(&former, "snapshot create t").await?;
         }
         let ids = first_column(&old.query("SELECT snapshot_id FROM system.snapshots ORDER BY epoch").await?)?;
-        fails(ancho(&former, "snapshot set-snapshot t 00000000-0000-0000-0000-000000000000").await, "is not listed")?;
-        ensure!(ancho(&former, &format!("snapshot set-snapshot t {}", ids[1])).await?.contains("100 rows"));
+        fails(ancho(&former, "snapshot pin t 00000000-0000-0000-0000-000000000000").await, "is not listed")?;
+        ensure!(ancho(&former, &format!("snapshot pin t {}", ids[1])).await?.contains("100 rows"));
         reader
             .apply(&spec(dir, "t", "refresh_mode: snapshot, snapshots: bootstrap_only, refresh_check_interval: 1s"))
             .await?;
