@@ -42,7 +42,7 @@ mod generator;
 #[cfg(not(feature = "no-bench"))]
 pub mod load;
 #[cfg(not(feature = "no-bench"))]
-mod measure;
+pub mod measure;
 #[cfg(not(feature = "no-bench"))]
 pub mod namespaces;
 #[cfg(not(feature = "no-bench"))]
@@ -58,7 +58,7 @@ pub mod python;
 #[cfg(not(feature = "no-bench"))]
 pub mod refresh;
 #[cfg(not(feature = "no-bench"))]
-mod resident;
+pub mod resident;
 pub mod runner;
 #[cfg(not(feature = "no-bench"))]
 pub mod s3;

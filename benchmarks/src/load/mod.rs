@@ -5,7 +5,6 @@ mod duckdb;
 mod input;
 mod report;
 
-pub use crate::resident::peak_resident_bytes;
 pub use checksum::Checksum;
 pub use duckdb::load_in_duckdb;
 pub use input::{FileFormat, Input};

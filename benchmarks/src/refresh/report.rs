@@ -6,7 +6,7 @@ use super::workload::Observed;
 use crate::{
     findings::{measure, percentile},
     load::FileFormat,
-    storage::{Better, Measure},
+    measure::{Better, Measure},
 };
 
 /// A whole run.

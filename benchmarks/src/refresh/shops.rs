@@ -12,7 +12,7 @@ use super::{
     report::StreamFigures,
     workload::{Observed, Workload},
 };
-use crate::{findings::measure, resident::peak_resident_bytes, runner::SqlEngine, storage::Measure};
+use crate::{findings::measure, measure::Measure, resident::peak_resident_bytes, runner::SqlEngine};
 
 /// It has the markers, and takes the large transactions.
 const FIRST: &str = "shop_1";

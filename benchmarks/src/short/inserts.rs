@@ -1,7 +1,8 @@
 //! Single-row inserts per second, each a durable commit, beside DuckDB's.
 
-use super::{ROUNDS, ShortBench, expect_integers, line, statement::Statement};
+use super::{ROUNDS, ShortBench, line, statement::Statement};
 use crate::{
+    clients::expect_integers,
     findings::percentile,
     storage::{
         peer::Done,

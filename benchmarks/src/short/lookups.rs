@@ -7,10 +7,11 @@ use anyhow::ensure;
 use super::{
     ROUNDS, ShortBench,
     clients::Clients,
-    expect_integers, line,
+    line,
     statement::{LIST, Statement},
 };
 use crate::{
+    clients::expect_integers,
     findings::percentile,
     storage::{
         peer::StoragePeer,

@@ -16,7 +16,6 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use anyhow::Context;
 
 use self::clients::Clients;
-pub use crate::clients::expect_integers;
 use crate::{
     clients::ROUNDS,
     findings::Findings,

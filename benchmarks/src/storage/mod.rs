@@ -21,7 +21,6 @@ pub(crate) mod tables;
 mod transactions;
 mod write_back;
 
-pub use crate::measure::{Better, Measure};
 pub use bench::{BenchOptions, Cluster, ClusterShape, Host, StorageBench};
 pub use cluster::{Loader, StorageOptions, run_storage};
 pub use report::StorageReport;

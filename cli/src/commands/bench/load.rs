@@ -6,8 +6,9 @@ use std::{
 };
 
 use ancho_benchmarks::{
-    load::{Checksum, FileFormat, FormatReport, Input, LoadReport, ProcessMemory, load_in_duckdb, peak_resident_bytes},
+    load::{Checksum, FileFormat, FormatReport, Input, LoadReport, ProcessMemory, load_in_duckdb},
     python::PythonEnv,
+    resident::peak_resident_bytes,
     runner::FlightSqlEngine,
     tpch::{DEFAULT_BUCKETS, Table},
 };

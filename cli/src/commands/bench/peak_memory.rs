@@ -1,7 +1,7 @@
 //! The most resident memory that a process has had since a chosen moment.
 use std::fs;
 
-use ancho_benchmarks::load::peak_resident_bytes;
+use ancho_benchmarks::resident::peak_resident_bytes;
 use anyhow::Context;
 
 /// Makes the kernel forget the peak so far. Returns the bytes that are resident now.

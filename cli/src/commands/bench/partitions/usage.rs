@@ -1,7 +1,7 @@
 //! The memory, open files and idle CPU time of a cluster's processes, from Linux's `/proc`.
 use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
-use ancho_benchmarks::{findings::Findings, load::peak_resident_bytes, scale_out::cpu_seconds};
+use ancho_benchmarks::{findings::Findings, resident::peak_resident_bytes, scale_out::cpu_seconds};
 
 use super::{OPEN_FILES, OTHER};
 use crate::commands::bench::nodes;

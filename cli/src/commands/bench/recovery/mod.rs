@@ -14,9 +14,9 @@ use std::{
 
 use ancho_benchmarks::{
     findings::Findings,
+    measure::{Better, Measure},
     outln,
     runner::{FlightSqlEngine, SqlEngine, SuiteOptions},
-    storage::{Better, Measure},
     tpch::{DEFAULT_BUCKETS, GeneratedData, Table, schema::datasets_yaml},
 };
 use ancho_core::{

@@ -10,9 +10,9 @@ use std::{
 };
 
 use ancho_benchmarks::{
+    measure::Measure,
     postgres::{Server, programs},
     refresh::{DatabaseFigures, Orders, RefreshReport},
-    storage::Measure,
     tpch::DEFAULT_BUCKETS,
 };
 use anyhow::bail;
