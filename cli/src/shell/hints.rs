@@ -42,14 +42,14 @@ mod tests {
 
     #[test]
     fn an_unknown_name_has_a_caret_if_it_is_written_once() {
-        let error = anyhow::Error::from(Error::not_found("table nope does not exist"));
+        let error = anyhow::Error::from(Error::unknown_table(&"nope"));
         assert_eq!(caret("SELECT 1\nFROM nope", &error), Some(format!("line 2: FROM nope\n{}^", " ".repeat(13))));
         assert_eq!(caret("SELECT nope FROM nope", &error), None);
     }
 
     #[test]
     fn the_caret_stands_below_its_place_after_characters_of_any_width() {
-        let error = anyhow::Error::from(Error::invalid("found: ] at Line: 1, Column: 6"));
+        let error = anyhow::Error::from(Error::invalid("found: ]").at_position(Some((1, 6))));
         for (sql, indent) in [("'ab' ]", 13), ("'東京' ]", 15), ("'e\u{301}' ]", 12)] {
             assert_eq!(caret(sql, &error), Some(format!("line 1: {sql}\n{}^", " ".repeat(indent))));
         }

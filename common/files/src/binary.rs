@@ -3,7 +3,7 @@ use std::{any::Any, collections::HashSet, fmt::Display, panic::AssertUnwindSafe,
 
 use ancho_core::{
     convert::{BadValue, convert, storable_type},
-    error::{Condition, Error, Result, panic_text},
+    error::{Condition, Error, FileFault, Result, panic_text},
     limits::types::nested_fields,
     object_stores::SourceFile,
     parameters::TypeFlag,
@@ -48,7 +48,8 @@ pub(super) struct Source {
 impl Source {
     /// The file's content is at fault.
     pub fn unreadable(&self, cause: impl Display) -> Error {
-        Error::invalid(format!("file {} cannot be read as {}: {cause}", self.file.name(), self.format))
+        let error = Error::invalid(format!("file {} cannot be read as {}: {cause}", self.file.name(), self.format));
+        if self.format == Format::Parquet { error.with_file_fault(FileFault::CorruptParquet) } else { error }
     }
 
     /// `first` is the number of the array's first row in the file.

@@ -53,7 +53,7 @@ pub fn repeatable_error(mut error: Error, sql: &str) -> Error {
     const MAX_SCANNED_BYTES: usize = 1 << 20;
     let may_quote = matches!(error.kind, ErrorKind::Invalid | ErrorKind::Unsupported);
     if may_quote && (sql.len() > MAX_SCANNED_BYTES || cut_before_secrets(&redacted(sql)) != sql) {
-        "the error of a statement that may hold a secret is not repeated".clone_into(&mut error.message);
+        error.reword("the error of a statement that may hold a secret is not repeated");
     }
     error
 }

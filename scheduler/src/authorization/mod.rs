@@ -179,7 +179,7 @@ impl StatementContext {
             Some(condition @ (Condition::CheckViolation | Condition::NotNull)) => {
                 if self.access(&self.local_state()).is_ok_and(|access| !access.sees_all_columns(table)) {
                     let kind = if condition == Condition::NotNull { "NOT NULL" } else { "CHECK" };
-                    error.message = format!("a row of table {table} violates a {kind} constraint");
+                    error.reword(format!("a row of table {table} violates a {kind} constraint"));
                 }
                 return error;
             }
@@ -192,7 +192,7 @@ impl StatementContext {
         if self.check(&[Need::Table(Privilege::Select, table.clone())], &state).is_err()
             || self.access(&state).is_ok_and(|access| state.hides_part(&access, table))
         {
-            error.message = message;
+            error.reword(message);
         }
         error
     }
@@ -224,7 +224,7 @@ impl StatementContext {
         let partitioned = state.tables.values().filter(|table| !table.partition_spec.expressions.is_empty());
         let hidden = partitioned.map(|table| &table.name).find(|name| is_hidden(name));
         if let Some(table) = hidden {
-            error.message = format!("the statement failed in a partition of table {table}; {WITHHELD_CAUSE}");
+            error.reword(format!("the statement failed in a partition of table {table}; {WITHHELD_CAUSE}"));
         }
         error
     }

@@ -60,6 +60,7 @@ fn marked_field(name: &str, written: &SqlType) -> Option<Field> {
 
 pub(crate) fn invalid_type(name: &str, sql: &str, error: &Error) -> Error {
     Error::invalid(format!("column {name}: the declared type `{sql}` is not valid: {}", error.message))
+        .with_parser_position()
 }
 
 pub(crate) async fn declared_field(session: &SessionState, name: &str, sql: &str) -> Result<Field> {
@@ -90,7 +91,7 @@ pub(crate) fn parse(sql: &str) -> Result<SqlType> {
     if sql.matches(['(', '<', '[']).count() > MAX_BRACKETS {
         return Err(Error::invalid(format!("a type can have at most {MAX_BRACKETS} pairs of brackets")));
     }
-    let wrong = |error: ParserError| Error::invalid(error.to_string());
+    let wrong = |error: ParserError| Error::invalid(error.to_string()).with_parser_position();
     with_dialect(sql.len(), |dialect| {
         let mut parser = Parser::new(dialect).try_with_sql(sql).map_err(wrong)?;
         let data_type = parser.parse_data_type().map_err(wrong)?;

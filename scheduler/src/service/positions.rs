@@ -67,8 +67,7 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
             significant(sql).skip_while(|token| !token.is("constraint")).nth(1).map(|name| name.start)
         }
         None if creates && is_missing(&error, Condition::UnknownSchema) => qualified_new_name(sql),
-        // What `COPY` finds taken is a file.
-        None if error.kind == ErrorKind::AlreadyExists && verb != Copy => {
+        None if error.kind == ErrorKind::AlreadyExists => {
             let before = ["table", "view", "index", "constraint", "function", "to", "as"];
             // Of two constraints with one name, the second is at fault.
             error
@@ -140,7 +139,7 @@ mod tests {
 
     #[test]
     fn tables_are_found_in_the_text() {
-        let table = Error::not_found("table nope does not exist");
+        let table = Error::unknown_table(&"nope");
         for (sql, expected) in [
             ("SELECT 1\nFROM nope", Some((2, 6))),
             ("SELECT nope FROM nope a JOIN nope b USING (k)", Some((1, 18))),

@@ -164,8 +164,9 @@ fn table_params(given: CreateTableOptions) -> Result<BTreeMap<String, String>> {
     let params = options(list)?;
     for (key, value) in &params {
         // The problem may have a position in the text of the value.
-        check_table_option(key, value)
-            .map_err(|problem| Error::invalid(format!("table option {key}: {problem}")).at_position(None))?;
+        check_table_option(key, value).map_err(|problem| {
+            Error::invalid(format!("table option {key}: {problem}")).with_parser_position().at_position(None)
+        })?;
     }
     Ok(params)
 }

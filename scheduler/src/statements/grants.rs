@@ -487,7 +487,8 @@ pub(super) fn show_grants(text: &Text) -> Result<String> {
 }
 
 fn parsed<T>(text: &Text, read: impl FnOnce(&mut Parser<'_>) -> Result<T, ParserError>) -> Result<T> {
-    let invalid = |error: ParserError| Error::invalid(error.to_string()).in_postgresql(Condition::Syntax);
+    let invalid =
+        |error: ParserError| Error::invalid(error.to_string()).with_parser_position().in_postgresql(Condition::Syntax);
     after_keywords(text, |parser| {
         let statement = read(parser).map_err(invalid)?;
         while parser.consume_token(&Token::SemiColon) {}

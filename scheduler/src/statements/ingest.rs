@@ -71,8 +71,10 @@ impl StatementContext {
                 self.undoable("making a table", |engine| async move { engine.load_rows(name, ingest, caller).await })
                     .await
             }
-            (true, WhereThere::Fail, _) => Err(Error::already_exists(format!("table {name} already exists"))),
-            (false, _, WhereMissing::Fail) => Err(Error::not_found(format!("table {name} does not exist"))),
+            (true, WhereThere::Fail, _) => {
+                Err(Error::already_exists(format!("table {name} already exists")).naming(&name))
+            }
+            (false, _, WhereMissing::Fail) => Err(Error::unknown_table(&name)),
         }
     }
 
@@ -161,7 +163,7 @@ impl StatementContext {
         let or_replace = ingest.there == WhereThere::Replace;
         let table = NewTable { or_replace, ..table };
         let Begun::Load(load) = self.begin_table(table).await? else {
-            return Err(Error::already_exists(format!("table {name} already exists")));
+            return Err(Error::already_exists(format!("table {name} already exists")).naming(&name));
         };
         let id = load.id();
         let filled = async {

@@ -91,7 +91,8 @@ impl Materialized {
                         return Err(Error::already_exists(format!(
                             "{} exists; drop it first, or replace it",
                             view.name
-                        )));
+                        ))
+                        .naming(&view.name));
                     }
                     false => None,
                 };

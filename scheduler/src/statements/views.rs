@@ -169,9 +169,10 @@ impl CreateView {
         let (given, available) = (self.columns.len(), outputs.fields().len());
         if let Some((_, at)) = self.columns.get(available) {
             return Err(Error::invalid(format!(
-                "view {} names {given} columns, but its query has {available}{at}",
+                "view {} names {given} columns, but its query has {available}",
                 self.name
-            )));
+            ))
+            .at_location(*at));
         }
         let (mut fields, mut seen) = (Vec::new(), BTreeSet::new());
         for (index, output) in outputs.fields().iter().enumerate() {
@@ -180,8 +181,8 @@ impl CreateView {
                 None => (output.name(), Location::empty()),
             };
             if !seen.insert(name) {
-                let text = format!("view {} has column {name} more than once; give each its own name{at}", self.name);
-                return Err(Error::invalid(text).with(Condition::DuplicateColumn));
+                let text = format!("view {} has column {name} more than once; give each its own name", self.name);
+                return Err(Error::invalid(text).with(Condition::DuplicateColumn).at_location(at));
             }
             let field = Field::new(name, output.data_type().clone(), true).with_metadata(output.metadata().clone());
             fields.push(match enums.get(index).copied().flatten() {

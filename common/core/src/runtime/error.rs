@@ -5,15 +5,18 @@
 //! The kind travels where no value or identifier can reach: in the metadata of a gRPC status, and as the type inside
 //! [`DataFusionError::External`]. Between the tasks of a query only the string of that variant is kept, so an error displays
 //! as `ancho[code]: …`, or with a finer [`Condition`] as `ancho[code/sqlstate]: …`. This mark counts only at the very start.
+mod calls;
 mod condition;
+mod culprit;
+mod details;
 mod dialects;
 mod engine;
-mod in_message;
 mod panics;
 mod spelling;
 mod stores;
 mod texts;
 mod variant;
+mod withheld;
 
 use std::{error::Error as StdError, fmt, iter::successors};
 
@@ -21,11 +24,12 @@ use datafusion::error::DataFusionError;
 use serde::{Deserialize, Serialize};
 use tonic::Code;
 
+use details::Details;
 use variant::Variant;
 
 pub use condition::Condition;
-pub use in_message::culprit::Culprit;
-pub use in_message::files::{is_corrupt_parquet, is_file_changed};
+pub use culprit::Culprit;
+pub use details::FileFault;
 pub use panics::panic_text;
 pub use spelling::is_misspelling;
 pub use stores::store_kind;
@@ -177,7 +181,7 @@ impl ErrorKind {
 }
 
 /// A kind and a text. The text is lower case and says what is wrong and what to do.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Eq)]
 pub struct Error {
     /// What the caller should do.
     pub kind: ErrorKind,
@@ -185,8 +189,14 @@ pub struct Error {
     pub message: String,
     /// What happened, for programs, where the kind is coarser than SQL is.
     pub condition: Option<Condition>,
-    /// Replaces the condition in the dialect `postgresql`.
-    postgresql: Option<Condition>,
+    details: Option<Box<Details>>,
+}
+
+/// An error is the same with and without its details, which not every way between nodes keeps.
+impl PartialEq for Error {
+    fn eq(&self, other: &Self) -> bool {
+        (self.kind, self.condition, &self.message) == (other.kind, other.condition, &other.message)
+    }
 }
 
 /// Result with Ancho's error.
@@ -204,7 +214,7 @@ macro_rules! constructor {
 impl Error {
     /// Any kind. Credentials in the message's URLs are hidden.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: crate::runtime::redact::urls_in(message.into()), condition: None, postgresql: None }
+        Self { kind, message: crate::runtime::redact::urls_in(message.into()), condition: None, details: None }
     }
 
     constructor!(invalid, Invalid);
@@ -235,23 +245,24 @@ impl Error {
 
     /// The inverse of `Display`.
     fn from_marked(text: &str) -> Option<Self> {
+        let (details, text) = details::split(text);
         let (mark, message) = text.strip_prefix("ancho[")?.split_once("]: ")?;
         let (code, state) = mark.split_once('/').unwrap_or((mark, ""));
         let kind = ErrorKind::from_code(code)?;
-        Some(Self { condition: Condition::of_sqlstate(state, kind), ..Self::new(kind, message) })
+        Some(Self { condition: Condition::of_sqlstate(state, kind), details, ..Self::new(kind, message) })
     }
 
     /// The same error with this condition in both dialects. One with the SQLSTATE of the error's kind counts as none.
     #[must_use]
     pub fn with(self, condition: Condition) -> Self {
         let condition = Some(condition).filter(|condition| condition.sqlstate() != self.kind.sqlstate());
-        Self { condition, postgresql: None, ..self }
+        Self { condition, ..self.into_ancho() }
     }
 
     /// The same error with the SQLSTATE of its kind in both dialects.
     #[must_use]
     pub fn without_condition(self) -> Self {
-        Self { condition: None, postgresql: None, ..self }
+        Self { condition: None, ..self.into_ancho() }
     }
 
     /// Whether it has this condition.
@@ -277,7 +288,8 @@ impl Error {
     pub fn context(mut self, doing: &str) -> Self {
         let at = self.call_prefix_len();
         self.message.insert_str(at, &format!("{}: ", crate::runtime::redact::urls(doing)));
-        self
+        // The name is then one in what was being done, such as the query of a view, and need not be in the statement.
+        if self.unresolved_name().is_some() { self.edited(|details| details.name = None) } else { self }
     }
 }
 
@@ -297,7 +309,7 @@ impl From<Error> for DataFusionError {
         match error.kind {
             // Operators that can spill look for this variant.
             ErrorKind::Exhausted => DataFusionError::ResourcesExhausted(error.to_string()),
-            _ => DataFusionError::External(Box::new(error)),
+            _ => DataFusionError::External(error.into_carried()),
         }
     }
 }
@@ -314,6 +326,7 @@ impl From<Error> for tonic::Status {
             text.push_str(" … (cut)");
         }
         let mut status = tonic::Status::new(error.kind.grpc(), text);
+        error.put_details_into(&mut status);
         let metadata = status.metadata_mut();
         for (key, value) in [
             ("x-ancho-code", error.kind.code()),
@@ -352,7 +365,7 @@ impl From<tonic::Status> for Error {
         // Without a mark, `OutOfRange` is how tonic refuses a message that is too large.
         let condition = (status.code() == Code::OutOfRange).then_some(Condition::LimitExceeded);
         let unmarked = || Self { condition, ..Self::new(fallback, status.message()) };
-        let error = Self::from_marked(status.message()).unwrap_or_else(unmarked);
+        let error = Self::from_marked(status.message()).unwrap_or_else(unmarked).with_details_of(&status);
         let header = |key: &str| status.metadata().get(key).and_then(|value| value.to_str().ok());
         match header("x-ancho-code").and_then(ErrorKind::from_code) {
             Some(kind) => Self {

@@ -155,6 +155,7 @@ fn find(schema: &Schema, name: &str) -> Result<usize> {
 
 fn exists(name: &str) -> Error {
     Error::already_exists(format!("column {name} exists; choose another name"))
+        .naming(&name)
         .in_postgresql(Condition::DuplicateColumn)
 }
 

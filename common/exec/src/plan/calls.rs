@@ -125,7 +125,7 @@ impl WorkerChannel for Callee {
             Ok(messages) => messages.map_err(named),
             Err(error) => {
                 if let DataFusionError::External(source) = &error
-                    && let Some(error) = source.downcast_ref::<Error>()
+                    && let Some(error) = Error::within(source.as_ref())
                 {
                     self.channels.undelivered.record(query, error.clone());
                 }

@@ -10,7 +10,7 @@ mod tests;
 use std::{collections::HashSet, sync::Arc};
 
 use ancho_core::{
-    error::{Error, Result, is_corrupt_parquet, is_file_changed},
+    error::{Error, FileFault, Result},
     object_stores::{SourceFile, open_store},
     source::{Location, ReadOptions, SourceSpec},
     tree::PlanTree,
@@ -118,10 +118,10 @@ pub fn rows_and_bytes(table: &dyn TableProvider) -> Option<(u64, u64)> {
 /// the files again.
 #[must_use]
 pub fn failure_reason(error: &Error) -> Option<&'static str> {
-    if is_file_changed(error) {
-        return Some("object_generation_changed");
-    }
-    is_corrupt_parquet(error).then_some("parquet_decode")
+    error.file_fault().map(|fault| match fault {
+        FileFault::Changed => "object_generation_changed",
+        FileFault::CorruptParquet => "parquet_decode",
+    })
 }
 
 async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns, key: &[String]) -> Result<FileTable> {

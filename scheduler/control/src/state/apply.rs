@@ -48,8 +48,8 @@ impl ClusterState {
         }
     }
 
-    /// The error for the refusal of `command`. An answer is stored without its condition, so the command is tried on a
-    /// copy of the state to learn PostgreSQL's SQLSTATE.
+    /// The error for the refusal of `command`. An answer is stored without its condition and details, so the command is
+    /// tried on a copy of the state to learn them.
     pub(crate) fn explain_refusal(&self, command: Command, refusal: Refusal) -> Error {
         match self.clone().execute(command, 0) {
             Err(original) => Error::from(refusal).restored_from(&original),

@@ -196,7 +196,7 @@ impl ClusterState {
         let (known, wanted) = (table.constraints()?.index_forms(), constraints.index_forms());
         let mut new_names = wanted.keys().filter(|name| !known.contains_key(*name));
         if let Some(name) = new_names.find(|name| self.table_of_index(&table.name.schema, name).is_some()) {
-            return Err(Error::already_exists(format!("index {name} already exists")));
+            return Err(Error::already_exists(format!("index {name} already exists")).naming(&name));
         }
         let mut stored = BTreeMap::new();
         constraints.store(&mut stored)?;

@@ -227,7 +227,7 @@ impl ClusterState {
         if or_replace {
             self.drop_table(name, true)?;
         } else if self.has_relation(name) {
-            return Err(Error::already_exists(format!("table {name} exists")));
+            return Err(Error::already_exists(format!("table {name} exists")).naming(&name));
         }
         let table = self.tables.get_mut(&id).filter(|table| is_pending_schema(&table.name.schema));
         let table = table.ok_or_else(|| Error::conflict(format!("the uncommitted table {name} has expired")))?;

@@ -123,7 +123,7 @@ fn called(bindings: &Bindings) -> impl Iterator<Item = Signature> {
 /// The error for a function that is missing.
 #[must_use]
 pub fn no_function(name: &dyn fmt::Display) -> Error {
-    Error::invalid(format!("function {name} does not exist")).with(Condition::UnknownFunction)
+    Error::invalid(format!("function {name} does not exist")).naming(&name).with(Condition::UnknownFunction)
 }
 
 /// The error for a definition that is wrong.
@@ -169,7 +169,7 @@ impl Function {
         }
         if !or_replace {
             let text = format!("function {name} exists; drop it first, or replace it");
-            return Err(Error::already_exists(text).with(Condition::DuplicateFunction));
+            return Err(Error::already_exists(text).with(Condition::DuplicateFunction).naming(&name));
         }
         let mut pairs = former.parameters.iter().zip(&self.parameters);
         if self.returns.oid != former.returns.oid || pairs.any(|(old, new)| old.name.is_some() && old.name != new.name)

@@ -54,8 +54,8 @@ pub fn check_layout(table: &TableName, schema: &Schema, params: &BTreeMap<String
 /// Whether the columns of the maintained aggregates exist and have supported types.
 pub(super) fn check_aggregates(schema: &Schema, declared: Option<&String>) -> Result<(), Error> {
     let Some(declared) = declared else { return Ok(()) };
-    let views =
-        parse_views(declared).map_err(|problem| Error::invalid(format!("{MAINTAINED_AGGREGATES}: {problem}")))?;
+    let views = parse_views(declared)
+        .map_err(|problem| Error::invalid(format!("{MAINTAINED_AGGREGATES}: {problem}")).with_parser_position())?;
     for (index, view) in views.iter().enumerate() {
         view.bind(schema).map_err(|problem| Error::invalid(format!("{MAINTAINED_AGGREGATES}[{index}]: {problem}")))?;
     }

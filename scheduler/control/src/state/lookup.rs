@@ -43,6 +43,6 @@ pub fn existing(state: &ClusterState, name: &TableName) -> Result<Arc<Table>> {
     state.check_no_view(name)?;
     state.table(name).cloned().ok_or_else(|| match state.awaited(name) {
         Some(dataset) => awaited(name, dataset),
-        None => Error::not_found(format!("table {name} does not exist")),
+        None => Error::unknown_table(&name),
     })
 }

@@ -428,7 +428,7 @@ impl ClusterState {
         if self.view(name).is_some() || self.is_materialized_view(name) {
             return Err(Error::invalid(format!("{name} is a view, not a table")).with(Condition::WrongObjectType));
         }
-        if self.has_relation(name) { Ok(()) } else { Err(Error::not_found(format!("table {name} does not exist"))) }
+        if self.has_relation(name) { Ok(()) } else { Err(Error::unknown_table(&name)) }
     }
 
     /// Changes the row security of the tables that `concerns` is true for. The others stay shared with earlier states.

@@ -246,6 +246,7 @@ impl ClusterState {
         }
         if self.has_schema(&name) {
             let exists = Error::already_exists(format!("schema {name} already exists"))
+                .naming(&name)
                 .in_postgresql(Condition::DuplicateSchema);
             return if if_not_exists { Ok(()) } else { Err(exists) };
         }
@@ -311,7 +312,8 @@ impl ClusterState {
             return Err(no_schema(&name.schema));
         }
         if self.view(name).is_some() {
-            return Err(Error::already_exists(format!("view {name} exists; drop it first, or choose another name")));
+            return Err(Error::already_exists(format!("view {name} exists; drop it first, or choose another name"))
+                .naming(&name));
         }
         self.check_no_sequence(name)?;
         // Snapshots are filed under the printed name.

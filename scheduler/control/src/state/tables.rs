@@ -189,7 +189,8 @@ impl ClusterState {
             return Err(Error::invalid(format!("dataset {name}: datasets are tables of the schema public")));
         };
         if self.table(&name).is_some() {
-            return Err(Error::already_exists(format!("table {name} exists; drop it first, or choose another name")));
+            return Err(Error::already_exists(format!("table {name} exists; drop it first, or choose another name"))
+                .naming(&name));
         }
         self.check_table_name(&name)?;
         self.awaited.insert(key, dataset);
@@ -239,7 +240,8 @@ impl ClusterState {
                 return Err(Error::already_exists(format!(
                     "table {} exists; drop it first, or write CREATE OR REPLACE TABLE or IF NOT EXISTS",
                     new.name
-                )));
+                ))
+                .naming(&new.name));
             }
             if new.loading {
                 replaces = Some(id);
@@ -298,18 +300,14 @@ impl ClusterState {
             }
             None if awaited => Ok(Outcome::Dropped { existed: true }),
             None if if_exists => Ok(Outcome::Dropped { existed: false }),
-            None => Err(Error::not_found(format!("table {name} does not exist"))),
+            None => Err(Error::unknown_table(&name)),
         }
     }
 
     pub(super) fn rename_table(&mut self, name: &TableName, to: TableName, if_exists: bool) -> Applied {
         self.check_no_view(name)?;
         let Some(table) = self.table(name) else {
-            return if if_exists {
-                Ok(Outcome::Done)
-            } else {
-                Err(Error::not_found(format!("table {name} does not exist")))
-            };
+            return if if_exists { Ok(Outcome::Done) } else { Err(Error::unknown_table(&name)) };
         };
         let id = table.id;
         check_name(&to)?;
@@ -325,7 +323,9 @@ impl ClusterState {
             return Err(Error::unavailable(format!("table {name} is still being loaded; try again when it is")));
         }
         if self.table(&to).is_some() {
-            return Err(Error::already_exists(format!("table {to} exists; drop it first, or choose another name")));
+            return Err(
+                Error::already_exists(format!("table {to} exists; drop it first, or choose another name")).naming(&to)
+            );
         }
         self.check_not_awaited(&to)?;
         check_move(name, &to)?;

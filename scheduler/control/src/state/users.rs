@@ -306,6 +306,7 @@ impl ClusterState {
             return match if_not_exists {
                 true => Ok(Outcome::Done),
                 false => Err(Error::already_exists(format!("user {name} already exists"))
+                    .naming(&name)
                     .in_postgresql(Condition::DuplicateObject)),
             };
         }
@@ -369,7 +370,7 @@ impl ClusterState {
             return Err(no_user(user));
         }
         if self.api_keys().any(|other| other.name == *name) {
-            return Err(Error::already_exists(format!("API key {name} already exists")));
+            return Err(Error::already_exists(format!("API key {name} already exists")).naming(&name));
         }
         if self.api_keys().filter(|other| other.user == *user).count() >= MAX_KEYS_PER_USER {
             return Err(Error::invalid(format!("user {user} has {MAX_KEYS_PER_USER} API keys, the limit; drop one")));

@@ -221,11 +221,14 @@ impl ClusterState {
         self.check_no_sequence(name)?;
         // Hidden tables count: each takes its name when it is loaded.
         if self.awaited(name).is_some() || self.tables.values().any(|table| table.name == *name) {
-            let error = Error::already_exists(format!("table {name} exists; drop it first, or choose another name"));
+            let error = Error::already_exists(format!("table {name} exists; drop it first, or choose another name"))
+                .naming(&name);
             return Err(if may_replace { error.in_postgresql(Condition::WrongObjectType) } else { error });
         }
         if !may_replace && self.view(name).is_some() {
-            return Err(Error::already_exists(format!("view {name} exists; drop it first, or replace it")));
+            return Err(
+                Error::already_exists(format!("view {name} exists; drop it first, or replace it")).naming(&name)
+            );
         }
         Ok(())
     }

@@ -154,7 +154,7 @@ impl Classes {
     ) -> Result<()> {
         check_name("a workload class", &name)?;
         if self.has(&name) {
-            let error = Error::already_exists(format!("workload class {name} already exists"));
+            let error = Error::already_exists(format!("workload class {name} already exists")).naming(&name);
             return if if_not_exists { Ok(()) } else { Err(error.in_postgresql(Condition::DuplicateObject)) };
         }
         if self.options.keys().filter(|name| built_in(name).is_none()).count() >= MAX_CLASSES {

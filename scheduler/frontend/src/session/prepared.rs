@@ -213,7 +213,7 @@ mod tests {
         let sql = "PREPARE q (int) AS\n  SELECT $1, nope";
         let statement = NamedStatement::parse(sql, &arguments(sql)[1..]).unwrap();
         assert_eq!(statement.sql, "SELECT CAST($1 AS int), nope");
-        let error = statement.located(Error::invalid("no at Line: 1, Column: 25"));
+        let error = statement.located(Error::invalid("no").at_position(Some((1, 25))));
         assert_eq!(error.message, "no at Line: 2, Column: 14");
     }
 

@@ -205,7 +205,7 @@ fn find(session: &dyn Session, name: &TableName, moment: &Moment) -> Result<Past
 }
 
 fn missing(name: &TableName) -> Error {
-    Error::not_found(format!("table {name} does not exist"))
+    Error::unknown_table(&name)
 }
 
 /// The table that had the name at a time. If none is known to, the one that got it later.

@@ -204,7 +204,7 @@ impl Binder<'_> {
         let advice = if lacks_over { Some("; a window function needs OVER".to_owned()) } else { advice };
         let message = format!("function {name} does not exist{}", advice.unwrap_or_default());
         let error = Error::invalid(message).with(Condition::UnknownFunction);
-        if lacks_over { error.in_postgresql(Condition::WrongObjectType) } else { error }
+        if lacks_over { error.in_postgresql(Condition::WrongObjectType) } else { error.naming(&name) }
     }
 
     /// The body of a function, with the arguments in place of its parameters.

@@ -19,12 +19,9 @@ impl BindError {
     /// The error with its position. Only a client's own text has positions: Ancho's SQL and stored SQL are parsed without.
     ///
     /// A missing table gets none, since it must read like one that authorization hides. The scheduler locates both.
-    pub(crate) fn with_position(mut self) -> Error {
+    pub(crate) fn with_position(self) -> Error {
         let is_in_text = matches!(self.error.kind, ErrorKind::Invalid | ErrorKind::Unsupported | ErrorKind::OutOfRange);
-        if is_in_text && self.span != Span::empty() {
-            self.error.message.push_str(&self.span.start.to_string());
-        }
-        self.error
+        if is_in_text { self.error.at_location(self.span.start) } else { self.error }
     }
 }
 

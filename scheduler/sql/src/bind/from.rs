@@ -140,7 +140,7 @@ impl Binder<'_> {
             let parts = [(&resolved.catalog, &defaults.default_catalog), (&resolved.schema, &defaults.default_schema)];
             let shown =
                 parts.iter().skip_while(|(part, default)| ***part == ***default).map(|(part, _)| format!("{part}."));
-            Error::not_found(format!("table {}{} does not exist", String::from_iter(shown), resolved.table))
+            Error::unknown_table(&format!("{}{}", String::from_iter(shown), resolved.table))
         };
         Ok(self.tables.get(&resolved).cloned().ok_or_else(missing)?)
     }

@@ -92,9 +92,9 @@ impl Clause {
             let value_start = of + 1;
             let end = ancho_core::dialect::with_dialect(tokens.len(), |dialect| {
                 let mut parser = Parser::new(dialect).with_tokens_with_locations(tokens[value_start..].to_vec());
-                parser
-                    .parse_expr()
-                    .map_err(|e| Error::invalid(format!("what stands behind AS OF cannot be read: {e}")))?;
+                parser.parse_expr().map_err(|e| {
+                    Error::invalid(format!("what stands behind AS OF cannot be read: {e}")).with_parser_position()
+                })?;
                 // The parser stands behind the last token that it took, blanks not counted. It can step past the end.
                 Ok(tokens.len().min(value_start + parser.index()))
             })?;

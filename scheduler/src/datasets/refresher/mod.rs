@@ -98,16 +98,15 @@ impl Specs {
 
 #[cfg(test)]
 mod tests {
+    use ancho_core::error::FileFault;
+
     use super::*;
 
     #[test]
     fn an_overwritten_file_is_retried_and_a_corrupt_one_is_not() {
         for (error, expected) in [
-            (
-                Error::conflict("a.parquet was changed or removed while it was read"),
-                ("object_generation_changed", true),
-            ),
-            (Error::invalid("a.parquet cannot be read as Parquet: no footer"), ("parquet_decode", false)),
+            (Error::conflict("changed").with_file_fault(FileFault::Changed), ("object_generation_changed", true)),
+            (Error::invalid("no footer").with_file_fault(FileFault::CorruptParquet), ("parquet_decode", false)),
             (Error::unavailable("no answer"), ("unavailable", true)),
         ] {
             assert_eq!((metrics::reason(&error), is_transient(&error)), expected, "{error}");

@@ -144,7 +144,7 @@ impl AlterTable {
                 let text = format!("{name} is a view, not a table; change it with CREATE OR REPLACE VIEW");
                 Err(Error::not_found(text).in_postgresql(Condition::WrongObjectType))
             }
-            None if !self.if_exists => Err(Error::not_found(format!("table {name} does not exist"))),
+            None if !self.if_exists => Err(Error::unknown_table(&name)),
             table => Ok(table),
         }
     }

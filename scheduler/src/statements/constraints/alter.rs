@@ -172,7 +172,7 @@ pub(crate) fn add_index(
 ) -> Result<()> {
     check_name(name)?;
     if state.table_of_index(&table.name.schema, name).is_some() {
-        return Err(Error::already_exists(format!("index {name} already exists")));
+        return Err(Error::already_exists(format!("index {name} already exists")).naming(&name));
     }
     let mut indexes = TableOptions::parse(&table.params).indexes;
     if !indexes.iter().any(|known| known == columns) {

@@ -277,6 +277,7 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
 
 pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
     Error::already_exists(format!("constraint {name} of table {table} already exists"))
+        .naming(&name)
         .in_postgresql(Condition::DuplicateObject)
 }
 
@@ -293,7 +294,7 @@ pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value
     };
     verified.and_then(fixed).map_err(|mut error| {
         if error.has_condition(Condition::UnknownColumn) {
-            "it cannot refer to a column; write a string in single quotes".clone_into(&mut error.message);
+            error.reword("it cannot refer to a column; write a string in single quotes");
         }
         let error = error.context(&format!("DEFAULT of column {}", column.name()));
         locate_in_row(session, error, value, "", &Schema::empty())

@@ -56,7 +56,7 @@ pub(crate) fn check_key_name(state: &ClusterState, table: &Table, name: &str) ->
     if neighbors.any(|other| !other.primary_key.is_empty() && other.key_name() == name)
         || state.table_of_index(&table.name.schema, name).is_some()
     {
-        return Err(Error::already_exists(format!("index {name} already exists")));
+        return Err(Error::already_exists(format!("index {name} already exists")).naming(&name));
     }
     Ok(())
 }
@@ -89,7 +89,7 @@ impl StatementContext {
         let is_index = |name: &str| unique.unique().any(|(own, _)| own == name) || table.key_name() == name;
         if find(&state, table, to)?.is_some() {
             if is_index(name) && is_index(to) {
-                return Err(Error::already_exists(format!("index {to} already exists")));
+                return Err(Error::already_exists(format!("index {to} already exists")).naming(&to));
             }
             return Err(name_taken(&table.name, to));
         }

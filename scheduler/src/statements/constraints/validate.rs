@@ -119,7 +119,7 @@ impl StatementContext {
             && table.has_index(name)
             && self.dialect().is_postgresql()
         {
-            return Err(Error::already_exists(format!("index {name} already exists")));
+            return Err(Error::already_exists(format!("index {name} already exists")).naming(&name));
         }
         declare(&state, table, &mut trial)?;
         confirm(&state, table, &mut trial)?;

@@ -96,7 +96,7 @@ impl Copy {
     /// # Errors
     /// `Invalid`, saying what is expected, or which option is wrong.
     pub fn parse(sql: &str) -> Result<Self> {
-        let wrong = |e: ParserError| Error::invalid(e.to_string());
+        let wrong = |e: ParserError| Error::invalid(e.to_string()).with_parser_position();
         let Read { mut what, from, location: (location, span), options, partition_by } = standard(sql, |parser| {
             let found = read(&mut parser.parser).map_err(wrong)?;
             found.ok_or_else(|| Error::invalid(NO_STREAM).at(parser.parser.peek_token_ref().span))

@@ -200,19 +200,19 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
     };
     if indices.len() != row.content.len() {
         return Err(Error::invalid(format!(
-            "MERGE … INSERT names {} columns of table {} and gives {} values{}",
+            "MERGE … INSERT names {} columns of table {} and gives {} values",
             indices.len(),
             table.name,
-            row.content.len(),
-            values.span().start
-        )));
+            row.content.len()
+        ))
+        .at(values.span()));
     }
     let mut new: Vec<Option<SqlExpr>> = vec![None; columns];
     for (index, value) in indices.into_iter().zip(&row.content) {
         let name = table.schema.0.field(index).name();
         let value = checked(&generation, table.schema.0.field(index), value, Some(overriding))?;
         if !overriding.ignores(&generation, name) && new[index].replace(value).is_some() {
-            return Err(Error::invalid(format!("column {name} is given twice{}", values.span().start)));
+            return Err(Error::invalid(format!("column {name} is given twice")).at(values.span()));
         }
     }
     let declared = table.constraints()?.defaults;

@@ -377,9 +377,8 @@ fn assigned(assignments: &[Assignment], table: &Table) -> Result<Vec<Option<SqlE
                     names.iter().zip(&items).try_for_each(|(name, value)| assign(&mut values, name, value, table))?;
                 }
                 _ => {
-                    let text =
-                        format!("SET (…) = … needs as many values in parentheses as columns{}", value.span().start);
-                    return Err(Error::unsupported(text));
+                    let text = "SET (…) = … needs as many values in parentheses as columns";
+                    return Err(Error::unsupported(text).at(value.span()));
                 }
             },
         }
@@ -400,8 +399,8 @@ fn assign(values: &mut [Option<SqlExpr>], name: &ObjectName, value: &SqlExpr, ta
     match values[index].replace(value) {
         None => Ok(()),
         Some(_) => {
-            let text = format!("column {} is set twice{}", table.schema.0.field(index).name(), name.span().start);
-            Err(Error::invalid(text).with(Condition::DuplicateColumn).in_postgresql(Condition::Syntax))
+            let text = format!("column {} is set twice", table.schema.0.field(index).name());
+            Err(Error::invalid(text).with(Condition::DuplicateColumn).in_postgresql(Condition::Syntax).at(name.span()))
         }
     }
 }
@@ -415,7 +414,7 @@ fn column_index(name: &ObjectName, table: &Table) -> Result<usize> {
 
 /// An empty span gives no position.
 fn no_column(table: &Table, name: impl Display, span: Span) -> Error {
-    Error::invalid(format!("table {} has no column {name}{}", table.name, span.start)).with(Condition::UnknownColumn)
+    Error::invalid(format!("table {} has no column {name}", table.name)).with(Condition::UnknownColumn).at(span)
 }
 
 /// Gives parameters that stand alone in place of a column's value the column's type.

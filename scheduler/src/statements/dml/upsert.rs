@@ -240,9 +240,10 @@ impl Upsert {
             2.. if !skips_any => "several keys; name one with ON CONFLICT (columns)",
             _ => return Ok(keys.into_iter().map(|(_, key)| key).collect()),
         };
-        let at = self.target.as_ref().map_or_else(Span::empty, Spanned::span).start;
-        let error =
-            Error::invalid(format!("ON CONFLICT: table {} has {problem}{at}", table.name)).with(Condition::BadPosition);
+        let span = self.target.as_ref().map_or_else(Span::empty, Spanned::span);
+        let error = Error::invalid(format!("ON CONFLICT: table {} has {problem}", table.name))
+            .with(Condition::BadPosition)
+            .at(span);
         Err(match &self.target {
             Some(ConflictTarget::OnConstraint(_)) => error.in_postgresql(Condition::UnknownObject),
             Some(ConflictTarget::Columns(columns))

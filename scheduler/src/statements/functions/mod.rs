@@ -195,7 +195,7 @@ async fn creation(
     let is_listed = is_built_in(engine.announcing(state)?.session(), name);
     if is_listed || planned(engine, state, &function, &bare, NO_SCHEMA).await.is_ok() {
         let text = format!("{name} is the name of a built-in function; choose another one");
-        return Err(Error::already_exists(text).with(Condition::DuplicateFunction));
+        return Err(Error::already_exists(text).with(Condition::DuplicateFunction).naming(&name));
     }
     let change = FunctionChange::Create { function: Box::new(function.clone()), or_replace };
     let after = applied(state, &change)

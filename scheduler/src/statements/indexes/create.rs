@@ -127,7 +127,9 @@ impl CreateIndex {
         let is_taken = |name: &str| self.is_taken(&state, &table, name, is_postgresql);
         let name = match &self.name {
             Some(name) if is_taken(name) && self.if_not_exists => return Ok(0),
-            Some(name) if is_taken(name) => return Err(Error::already_exists(format!("index {name} already exists"))),
+            Some(name) if is_taken(name) => {
+                return Err(Error::already_exists(format!("index {name} already exists")).naming(&name));
+            }
             Some(name) => name.clone(),
             None => free_name(&self.default_name(), |name| is_taken(name) || table.has_index(name)),
         };
@@ -228,7 +230,7 @@ impl CreateIndex {
         let must_be_used = self.form.is_plain() && !engine.dialect().is_postgresql();
         let add = |state: &ClusterState, table: &Table, change: &mut ConstraintChange| {
             if state.table_of_index(&table.name.schema, name).is_some() {
-                return Err(Error::already_exists(format!("index {name} already exists")));
+                return Err(Error::already_exists(format!("index {name} already exists")).naming(&name));
             }
             let why = match columns.as_ref().map(|columns| add_index(state, table, change, name, columns)) {
                 Some(Ok(())) if self.form.is_plain() => return Ok(()),

@@ -110,8 +110,9 @@ impl Run<'_> {
             return self.set_owner(Owned::Type(name.clone()), self.engine.owner_of(name)?).await;
         }
         let Some(own) = state.enum_named(name) else {
-            return self
-                .unless_optional(Error::invalid(format!("type {name} does not exist")).with(Condition::UnknownObject));
+            return self.unless_optional(
+                Error::invalid(format!("type {name} does not exist")).naming(&name).with(Condition::UnknownObject),
+            );
         };
         self.check_owner(&state, &Owned::Type(name.clone()))?;
         let mut after = EnumType::clone(own);

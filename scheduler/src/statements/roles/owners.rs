@@ -255,7 +255,11 @@ impl Object {
         let wrong_kind = |name: &TableName, kind: &str| {
             Error::invalid(format!("{name} is not {kind}")).with(Condition::WrongObjectType)
         };
-        let missing = |object: &Owned| Error::not_found(format!("{object} does not exist"));
+        let missing = |object: &Owned| match object {
+            Owned::Table(name) => Error::unknown_table(name),
+            Owned::Type(name) => Error::not_found(format!("{object} does not exist")).naming(name),
+            _ => Error::not_found(format!("{object} does not exist")),
+        };
         let present = |object: Owned| if state.has_owned(&object) { Ok(object) } else { Err(missing(&object)) };
         match self {
             Self::Table(name) | Self::View(name) | Self::Sequence(name) if name.is_temporary() => {

@@ -117,7 +117,8 @@ fn target(state: &ClusterState, name: &TableName) -> Result<Arc<Table>> {
     if !state.has_relation(name) {
         return Err(Error::not_found(format!(
             "table {name} does not exist; if it was dropped, use UNDROP TABLE, or add AS {name} to create it"
-        )));
+        ))
+        .naming(&name));
     }
     let table = existing(state, name)?;
     check_stores_rows(&table)?;
@@ -133,7 +134,7 @@ async fn as_new(
 ) -> Result<u64> {
     let state = engine.node().linearizable().await?;
     if state.has_relation(&to) {
-        return Err(Error::already_exists(format!("{to} exists; choose another name")));
+        return Err(Error::already_exists(format!("{to} exists; choose another name")).naming(&to));
     }
     if to.is_temporary() {
         return Err(Error::unsupported("RESTORE TABLE into a temporary table is not supported"));

@@ -1,13 +1,15 @@
 //! The conditions that SQL has a code of its own for, finer than the kinds. Between nodes each travels as its SQLSTATE.
+use serde::{Deserialize, Serialize};
+
 use super::ErrorKind;
 
 macro_rules! conditions {
     ($($name:ident = $state:literal: $meaning:literal,)*) => {
         /// What is wrong, where SQL tells it apart from other errors of the kind. What the caller should do depends on the
         /// kind alone.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub enum Condition {
-            $(#[doc = $meaning] $name,)*
+            $(#[doc = $meaning] #[serde(rename = $state)] $name,)*
         }
 
         impl Condition {

@@ -1,31 +1,37 @@
 //! Errors whose SQLSTATE depends on the dialect.
-use super::{Condition, Error, in_message::values, texts};
+use super::{Condition, Error, texts};
 
 impl Error {
-    /// Sets the condition that only the dialect `postgresql` reports. It holds on this node, so it is for errors that the
-    /// statement's scheduler raises.
+    /// Sets the condition that only the dialect `postgresql` reports.
     #[must_use]
     pub fn in_postgresql(self, condition: Condition) -> Self {
-        Self { postgresql: Some(condition), ..self }
+        self.edited(|details| details.postgresql = Some(condition))
     }
 
-    /// Takes the SQLSTATE for the dialect `postgresql` from `original`, if this is that error without its condition.
+    /// Takes the details and the SQLSTATE for the dialect `postgresql` from `original`, if this is that error without them.
     #[must_use]
     pub fn restored_from(self, original: &Self) -> Self {
-        match original.postgresql.or(original.condition) {
-            Some(condition) if original.message == self.message => self.in_postgresql(condition),
-            _ => self,
+        if original.message != self.message {
+            return self;
         }
+        let restored = Self { details: original.details.clone(), ..self };
+        restored.edited(|details| details.postgresql = original.postgresql_condition())
+    }
+
+    /// The condition that was set for the dialect `postgresql`, or else for both.
+    pub(super) fn postgresql_condition(&self) -> Option<Condition> {
+        self.details.as_ref().and_then(|details| details.postgresql).or(self.condition)
     }
 
     /// The error as the dialect `ancho` reports it.
     pub(crate) fn into_ancho(self) -> Self {
-        Self { postgresql: None, ..self }
+        self.edited(|details| details.postgresql = None)
     }
 
     /// The error as the dialect `postgresql` reports it.
     pub(crate) fn into_postgresql(self) -> Self {
-        match self.postgresql.or_else(|| values::condition(&self)).or_else(|| texts::postgresql::condition(&self)) {
+        let own = self.details.as_ref().and_then(|details| details.postgresql);
+        match own.or_else(|| texts::postgresql::condition(&self)) {
             Some(condition) => self.with(condition),
             None if self.has_condition(Condition::BadCast) => self.with(Condition::BadText),
             None => self,
@@ -43,7 +49,7 @@ mod tests {
             let error = plain.clone().in_postgresql(Condition::Windowing);
             assert_eq!(error.to_string(), plain.to_string());
             assert_eq!(error.clone().into_postgresql().sqlstate(), "42P20");
-            assert_eq!(error.into_ancho(), plain);
+            assert_eq!(error.into_ancho().into_postgresql().sqlstate(), plain.sqlstate());
         }
     }
 }

@@ -42,7 +42,7 @@ fn classify(error: &DataFusionError, resolved: bool) -> Error {
             return own.clone();
         }
         if let Some(status) = cause.downcast_ref::<tonic::Status>() {
-            return texts::status::of(status.code(), status.message());
+            return texts::status::of(status.code(), status.message()).with_details_of(status);
         }
     }
     match error.find_root() {
@@ -115,8 +115,9 @@ fn of_names(error: &SchemaError, resolved: bool) -> Error {
                 }
                 _ => format!("there are {}", names.join(", ")),
             };
-            let error =
-                Error::invalid(format!("column {name} does not exist here; {advice}")).with(Condition::UnknownColumn);
+            let error = Error::invalid(format!("column {name} does not exist here; {advice}"))
+                .with(Condition::UnknownColumn)
+                .naming(&name);
             if lacks_table(field, valid_fields) { error.in_postgresql(Condition::UnknownTable) } else { error }
         }
         SchemaError::AmbiguousReference { field } if field.relation.is_some() => {
@@ -130,6 +131,7 @@ fn of_names(error: &SchemaError, resolved: bool) -> Error {
             let name = field.quoted_flat_name();
             Error::invalid(format!("column {name} is ambiguous: several tables or columns here have that name; write the table before it, or give one an alias"))
                 .with(Condition::AmbiguousColumn)
+                .naming(&name)
         }
         SchemaError::DuplicateQualifiedField { qualifier, .. } => {
             let table = qualifier.to_quoted_string();
@@ -153,7 +155,9 @@ fn lacks_table(column: &Column, known: &[Column]) -> bool {
 fn of_syntax(error: &ParserError) -> Error {
     match error {
         ParserError::TokenizerError(text) | ParserError::ParserError(text) => {
-            Error::invalid(format!("syntax error: {}", wording::lower_case(text.trim()))).with(Condition::Syntax)
+            Error::invalid(format!("syntax error: {}", wording::lower_case(text.trim())))
+                .with(Condition::Syntax)
+                .with_parser_position()
         }
         ParserError::RecursionLimitExceeded => {
             Error::invalid("expressions are nested too deep; write the statement with fewer levels")

@@ -2,6 +2,7 @@
 //!
 //! A pattern names a variant and the start of its message. The libraries write that start themselves; values and
 //! identifiers come later, so they cannot select a pattern. `tests` provokes the real error of each one.
+pub(super) mod parser;
 pub(super) mod postgresql;
 pub(super) mod questions;
 pub(super) mod status;

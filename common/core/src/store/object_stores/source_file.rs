@@ -17,7 +17,7 @@ use object_store::{GetOptions, GetResultPayload, ObjectMeta, ObjectStore};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::store_error;
-use crate::runtime::error::{Error, Result};
+use crate::runtime::error::{Error, FileFault, Result};
 
 /// Most bytes of one request.
 const PIECE: u64 = 4 << 20;
@@ -141,7 +141,8 @@ impl SourceFile {
     }
 
     fn changed(&self) -> Error {
-        Error::file_changed(self.name())
+        Error::conflict(format!("{} was changed or removed while it was read; try again", self.name()))
+            .with_file_fault(FileFault::Changed)
     }
 }
 

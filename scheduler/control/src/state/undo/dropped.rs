@@ -311,7 +311,8 @@ impl ClusterState {
         if self.has_relation(name) {
             return Err(Error::already_exists(format!(
                 "{name} exists; rename it first, or write UNDROP TABLE {former} AS another_name"
-            )));
+            ))
+            .naming(&name));
         }
         // Its own schema comes back with it.
         if name.schema == former.schema && !self.has_schema(&name.schema) {

@@ -152,7 +152,7 @@ mod tests {
             ("select $1::int, nope from x", "select $1::smallint::int, nope from x", 27, 17),
             ("select nope, $1::int from x", "select nope, $1::smallint::int from x", 8, 8),
         ] {
-            let error = relocated(Error::invalid(format!("no at Line: 1, Column: {column}")), sql, typed);
+            let error = relocated(Error::invalid("no").at_position(Some((1, column))), sql, typed);
             assert_eq!(error.culprit(), Some(Culprit::Token(1, written, None)), "{sql}");
         }
     }

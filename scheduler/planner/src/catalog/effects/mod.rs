@@ -77,7 +77,7 @@ impl ScalarUDFImpl for EffectFunction {
     fn coerce_types(&self, given: &[DataType]) -> DfResult<Vec<DataType>> {
         let Some(form) = self.declaration.forms.iter().find(|form| form.len() == given.len()) else {
             let text = format!("function {} with {} arguments does not exist", self.name(), given.len());
-            return Err(Error::invalid(text).with(Condition::UnknownFunction).into());
+            return Err(Error::invalid(text).with(Condition::UnknownFunction).naming(&self.name()).into());
         };
         Ok(form
             .iter()

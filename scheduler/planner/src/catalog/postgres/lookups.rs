@@ -82,9 +82,9 @@ pub(super) fn resolve(catalog: &Catalog, class: Class, value: &Value) -> Result<
         match class {
             Class::Relation => Error::not_found(missing("relation")),
             Class::Schema => Error::not_found(missing("schema")).in_postgresql(Condition::UnknownSchema),
-            Class::Type => Error::invalid(missing("type")).with(Condition::UnknownObject),
+            Class::Type => Error::invalid(missing("type")).naming(&name).with(Condition::UnknownObject),
             Class::Role => Error::invalid(missing("role")).with(Condition::UnknownObject),
-            Class::Function => Error::invalid(missing("function")).with(Condition::UnknownFunction),
+            Class::Function => Error::invalid(missing("function")).naming(&name).with(Condition::UnknownFunction),
         }
     })
 }

@@ -1,6 +1,6 @@
 //! Rewords library messages for whoever sent the statement. Where a meaning depends on more than the start of a
 //! message, it is read from the fixed end; searching inside only changes the wording.
-use crate::runtime::error::{Condition, DECIMAL_ADVICE, Error, beyond_nanoseconds, in_message::values, is_misspelling};
+use crate::runtime::error::{Condition, DECIMAL_ADVICE, Error, beyond_nanoseconds, is_misspelling};
 
 /// Functions, each with its names in other systems.
 const EQUIVALENTS: [(&str, &[&str]); 8] = [
@@ -55,13 +55,31 @@ pub(super) fn unreadable(message: &str) -> Error {
         return Error::invalid(plain(message)).with(Condition::BadCast);
     };
     let value = one_line(value.split_once('\'').map_or(value, |(_, value)| value));
-    values::unreadable(&value, to.trim_end_matches(" type"))
+    no_value_of(&value, to.trim_end_matches(" type"))
+}
+
+/// The error for a string that is no value of a type. PostgreSQL tells apart one that has the type's form but is out of range.
+fn no_value_of(text: &str, to: &str) -> Error {
+    let error = Error::invalid(format!("'{text}' cannot be read as {to}"));
+    if ["Date", "Time", "Interval", "Duration"].iter().any(|name| to.starts_with(name)) {
+        return bad_date_time(error, text);
+    }
+    let error = error.with(Condition::BadCast);
+    let is_integer = to.starts_with("Int") && text.parse::<i128>().is_ok();
+    if is_integer { error.in_postgresql(Condition::NumberOutOfRange) } else { error }
+}
+
+fn bad_date_time(error: Error, text: &str) -> Error {
+    let error = error.with(Condition::BadDateTime);
+    let has_only_fields = (text.contains(':') || text.matches('-').count() == 2)
+        && text.split(['-', ':', ' ', '.']).all(|field| field.parse::<u32>().is_ok());
+    if has_only_fields { error.in_postgresql(Condition::DateTimeOverflow) } else { error }
 }
 
 /// `Error parsing timestamp from 'x': error parsing date`
 pub(super) fn unreadable_timestamp(message: &str) -> Error {
     let value = one_line(between(message, " from ", ": "));
-    Error::invalid(format!("{value} cannot be read as a timestamp")).with(Condition::BadDateTime)
+    bad_date_time(Error::invalid(format!("{value} cannot be read as a timestamp")), value.trim_matches('\''))
 }
 
 pub(super) fn unknown_date_part(message: &str) -> Error {
@@ -122,7 +140,7 @@ pub(super) fn unknown_table(message: &str) -> Error {
     let table = between(message, "'", "' not found");
     let name = table.strip_prefix("ancho.").unwrap_or(table);
     let name = name.strip_prefix("public.").unwrap_or(name);
-    Error::not_found(format!("table {} does not exist", one_line(name)))
+    Error::unknown_table(&one_line(name))
 }
 
 /// `Invalid function 'flor'.\nDid you mean 'floor'?`
@@ -133,7 +151,7 @@ pub(super) fn unknown_function(message: &str) -> Error {
     let equivalent = EQUIVALENTS.iter().find(|(_, others)| others.contains(&called.as_str())).map(|(name, _)| *name);
     let meant = equivalent.or(is_misspelling(&called, nearest).then_some(nearest));
     let advice = meant.map(|name| format!("; did you mean {name}?")).unwrap_or_default();
-    Error::invalid(format!("function {called} does not exist{advice}")).with(Condition::UnknownFunction)
+    Error::invalid(format!("function {called} does not exist{advice}")).with(Condition::UnknownFunction).naming(&called)
 }
 
 /// DataFusion lists every signature of the function; what was given says more.
@@ -234,4 +252,22 @@ pub(crate) fn not_implemented(message: &str) -> String {
     }
     let what = if name.is_empty() { "this form of SQL" } else { &name };
     format!("{what} is not supported")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_string_out_of_range_keeps_its_sqlstate_in_postgresql_over_grpc() {
+        for (text, to, state) in [
+            ("99999999999", "Int32", "22003"),
+            ("x", "Int32", "22P02"),
+            ("2024-02-30", "Date32", "22008"),
+            ("x", "Date32", "22007"),
+        ] {
+            let received = Error::from(tonic::Status::from(no_value_of(text, to)));
+            assert_eq!(received.into_postgresql().sqlstate(), state, "{text}");
+        }
+    }
 }

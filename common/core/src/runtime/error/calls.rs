@@ -1,14 +1,12 @@
 //! Transport errors between nodes, which name both ends.
-//!
-//! Between tasks only an error's text travels. So the ends stand at its very start, which no value or identifier reaches.
-//! [`Error::context`] leaves them there.
 use tonic::Status;
 
-use crate::runtime::error::{Error, ErrorKind, causes, texts::status};
+use super::{Error, ErrorKind, causes, texts::status};
 
-const START: &str = "the call from ";
-const TO: &str = " to ";
-const FAILED: &str = " failed: ";
+/// How the message of a failed call starts.
+fn prefix(caller: &str, url: &str) -> String {
+    format!("the call from {caller} to {url} failed: ")
+}
 
 impl Error {
     /// What a call from `caller` to `url` ended with: a transport error, or the callee's answer.
@@ -28,19 +26,21 @@ impl Error {
         }
         let root = causes(ended).skip(1).last().map(ToString::to_string);
         let cause = root.filter(|root| root != message).map(|root| format!(": {root}")).unwrap_or_default();
-        Some(Self::unavailable(format!("{START}{caller}{TO}{url}{FAILED}{message}{cause}; try again")))
+        let error = Self::unavailable(format!("{}{message}{cause}; try again", prefix(caller, url)));
+        Some(error.edited(|details| details.call = Some((caller.to_owned(), url.to_owned()))))
     }
 
     /// The caller and the callee, if this is the error of [`of_transport`](Self::of_transport).
     #[must_use]
     pub fn failed_call(&self) -> Option<(&str, &str)> {
-        let rest = self.message.strip_prefix(START).filter(|_| self.kind == ErrorKind::Unavailable)?;
-        rest.split_once(FAILED)?.0.split_once(TO)
+        let (caller, url) = self.details.as_ref()?.call.as_ref()?;
+        Some((caller, url))
     }
 
     /// The length of the start of the message that names the ends of a failed call; 0 for other errors.
-    pub(in crate::runtime::error) fn call_prefix_len(&self) -> usize {
-        self.failed_call().map_or(0, |(caller, url)| START.len() + caller.len() + TO.len() + url.len() + FAILED.len())
+    pub(super) fn call_prefix_len(&self) -> usize {
+        let start = self.failed_call().map(|(caller, url)| prefix(caller, url));
+        start.filter(|start| self.message.starts_with(start)).map_or(0, |start| start.len())
     }
 }
 
@@ -61,9 +61,9 @@ mod tests {
             error.message,
             "the call from scheduler 1 to http://b:1 failed: tcp connect error: connection refused; try again"
         );
-        let remote = Error::from(DataFusionError::External(error.to_string().into()));
+        let remote = Error::from(DataFusionError::External(DataFusionError::from(error.clone()).to_string().into()));
         assert_eq!(remote.failed_call(), Some(("scheduler 1", "http://b:1")));
-        assert_eq!(Error::invalid(error.message).failed_call(), None);
+        assert_eq!(Error::unavailable(error.message).failed_call(), None);
     }
 
     #[test]

@@ -1,9 +1,21 @@
-//! Finds the errors that may quote the key of a partition, which is made of a table's values.
-use crate::runtime::error::{Error, ErrorKind};
+//! Finds in a message what a user may not see: partition keys, which are made of a table's values, and names of columns.
+//!
+//! This reads the text. An error loses its details when it is stored, quoted in another one, or sent by an older node, and
+//! would then show what it must not.
+use super::{Error, ErrorKind};
 
 impl Error {
-    /// Whether it reports trouble with a partition of `table`. Only the text tells: refusals are stored in the cluster
-    /// state, and older executors send their own.
+    /// The same error without the columns that it suggests for an unknown one.
+    #[must_use]
+    pub fn without_suggested_columns(mut self) -> Self {
+        const UNKNOWN: &str = " does not exist here";
+        let Some(start) = self.message.find(&format!("{UNKNOWN}; ")) else { return self };
+        self.message.truncate(start + UNKNOWN.len());
+        let position = self.position();
+        self.at_position(position)
+    }
+
+    /// Whether it reports trouble with a partition of `table`.
     #[must_use]
     pub fn may_quote_partition_key(&self, table: &str) -> bool {
         let is_trouble = matches!(
