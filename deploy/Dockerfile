@@ -23,6 +23,7 @@ COPY deploy/init-secrets.sh /usr/local/bin/ancho-init-secrets
 USER ancho
 VOLUME /var/lib/ancho
 # Inside a container every address must be listened on; --advertise-url then says how the others reach this one.
+# So a node starts only with TLS and authentication, or with ANCHO_ALLOW_INSECURE=true.
 ENV ANCHO_DATA_DIR=/var/lib/ancho ANCHO_BIND=0.0.0.0 ANCHO_LOG_FORMAT=json
 # Flight SQL, schedulers' internal service, executors, HTTP, Prometheus, PostgreSQL clients.
 EXPOSE 50051 50052 50053 8090 9090 50432

@@ -141,7 +141,17 @@ impl Executor {
         crate::metric::describe();
         let metrics_address = match options.metrics {
             Some(address) => {
-                Some(metrics_server::start(address, Arc::clone(&watched), draining.clone(), stop_server.clone()).await?)
+                let origins = ancho_core::origins::OriginCheck::new(&options.allowed_hosts);
+                Some(
+                    metrics_server::start(
+                        address,
+                        &origins,
+                        Arc::clone(&watched),
+                        draining.clone(),
+                        stop_server.clone(),
+                    )
+                    .await?,
+                )
             }
             None => None,
         };

@@ -5,12 +5,15 @@ use std::{
 };
 
 use ancho_core::{
+    origins::OriginCheck,
     recorder,
     tls::{Listener, Port},
 };
 use axum::{
     Json, Router,
+    extract::{Request, State},
     http::{StatusCode, header::CONTENT_TYPE},
+    middleware::map_request_with_state,
     routing::get,
 };
 use tokio_util::sync::CancellationToken;
@@ -24,6 +27,7 @@ use crate::{
 /// Installs the recorder and serves until `stop`; `host` is set once it is open. Answers the address, which is needed for port 0.
 pub(crate) async fn start(
     address: SocketAddr,
+    origins: &OriginCheck,
     host: Arc<OnceLock<Weak<PartitionHost>>>,
     draining: CancellationToken,
     stop: CancellationToken,
@@ -45,10 +49,16 @@ pub(crate) async fn start(
     };
     let router =
         Router::new().route("/health", get(async || "ok")).route("/v1/ready", get(ready)).route("/metrics", get(text));
+    let router = router.layer(map_request_with_state(origins.open_at(bound), check_origin));
     tokio::spawn(async move {
         if let Err(error) = Listener::new(listener, Port::Metrics).serve_http(router, stop).await {
             tracing::warn!(%error, "metrics are not served any more");
         }
     });
     Ok(bound)
+}
+
+async fn check_origin(State(origins): State<OriginCheck>, request: Request) -> Result<Request, (StatusCode, String)> {
+    origins.check(&request).map_err(|error| (StatusCode::FORBIDDEN, error.message))?;
+    Ok(request)
 }

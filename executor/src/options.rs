@@ -41,6 +41,8 @@ pub struct ExecutorOptions {
     pub group: Option<String>,
     /// Where Prometheus finds `/metrics`; nowhere if `None`.
     pub metrics: Option<SocketAddr>,
+    /// The hosts of proxies, at which browsers may reach the metrics too.
+    pub allowed_hosts: Vec<ancho_core::origins::Authority>,
 }
 
 /// Bounds on all restores of an executor together.
@@ -79,6 +81,7 @@ impl ExecutorOptions {
             zone: None,
             group: None,
             metrics: None,
+            allowed_hosts: Vec::new(),
         }
     }
 }

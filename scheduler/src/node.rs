@@ -38,7 +38,7 @@ use url::Url;
 pub use crate::admission::AdmissionOptions;
 use crate::{
     audit::AuditLog,
-    authentication::{AuthOptions, Authentication, warn_if_exposed},
+    authentication::{AuthOptions, Authentication},
     context::{Engine, Patience},
     datasets::{federation, refresher, streams},
     duties::{self, Parts},
@@ -119,6 +119,8 @@ pub struct SchedulerOptions {
     pub refresh_concurrency: usize,
     /// How clients authenticate. Without it, every client is admin.
     pub auth: Option<AuthOptions>,
+    /// The hosts of proxies, at which browsers may reach the ports too.
+    pub allowed_hosts: Vec<ancho_core::origins::Authority>,
     /// The file of the audit log. Without one, records go to the log target `audit`.
     pub audit_log: Option<PathBuf>,
     /// Holds the datasets and locations of admins to [`SchedulerOptions::local_files`] too.
@@ -167,6 +169,7 @@ impl SchedulerOptions {
             election_timeout: RaftOptions::ELECTION_TIMEOUT,
             refresh_concurrency: 4,
             auth: None,
+            allowed_hosts: Vec::new(),
             audit_log: None,
             restrict_local_files: false,
             private_files: Vec::new(),
@@ -341,10 +344,8 @@ impl Scheduler {
         clients.duties = duties.clone();
         clients.peers = Some(engine.registry.share_jobs(&calls, clients.jobs.clone()));
         clients.cancels = engine.registry.share_cancels(&calls);
-        let exposed: Vec<SocketAddr> =
-            [options.flight].into_iter().chain(options.http).chain(options.postgres.address).collect();
+        clients.allowed_hosts = options.allowed_hosts;
         clients.postgres = options.postgres;
-        warn_if_exposed(&exposed, options.auth.is_some(), ancho_core::tls::is_served_on(Port::Flight));
         if let Some(auth) = options.auth {
             clients.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
         }

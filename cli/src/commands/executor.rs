@@ -29,7 +29,7 @@ pub struct Args {
     /// Directory of its own: identity and partitions
     #[arg(long, value_name = "DIR", env = "ANCHO_DATA_DIR")]
     pub(crate) data_dir: PathBuf,
-    /// Address to listen on
+    /// Address to listen on; any but loopback needs a secure cluster, or --allow-insecure
     #[arg(long, value_name = "IP", default_value = "127.0.0.1", env = "ANCHO_BIND")]
     bind: IpAddr,
     /// Port to listen on; 0 takes a free one
@@ -86,6 +86,8 @@ pub struct Args {
     #[command(flatten)]
     tls: NodeTlsArgs,
     #[command(flatten)]
+    exposure: super::exposure_flags::ExposureArgs,
+    #[command(flatten)]
     scrub: super::scrub_flags::ScrubArgs,
     #[command(flatten)]
     otlp: super::otlp_flags::OtlpArgs,
@@ -118,7 +120,9 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
             args.port
         );
     }
-    tls_flags::install(&args.tls, &ClientTlsArgs::default(), args.bind)?;
+    // An executor has no clients.
+    args.exposure.check(args.bind, args.tls.is_required(), false)?;
+    tls_flags::install(&args.tls, &ClientTlsArgs::default())?;
     let memory = args.memory();
     let mut options = ExecutorOptions::new(args.data_dir, args.scheduler_address);
     options.bind = SocketAddr::new(args.bind, args.port);
@@ -134,6 +138,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     options.copy_bytes_per_second = args.copy_rate;
     options.restore = RestoreLimits { memory_bytes: args.restore_memory, partitions: args.restores.into() };
     options.zone = args.zone;
+    options.allowed_hosts = args.exposure.allowed_hosts;
     options.group = args.group;
     let handle = Executor::start(options).await?;
     handle.configure_scrub(args.scrub.options());

@@ -12,6 +12,7 @@ pub mod datasets;
 pub mod demo;
 pub mod down;
 pub mod executor;
+mod exposure_flags;
 mod follow;
 pub mod import;
 mod otlp_flags;

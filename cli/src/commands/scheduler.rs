@@ -35,7 +35,7 @@ pub struct Args {
     /// Agree that a cluster with an object store is raised for good from cluster version 1, 2 or 3, which turns on journals and eviction
     #[arg(long, env = "ANCHO_RAISE_CLUSTER_VERSION")]
     raise_cluster_version: bool,
-    /// Address to listen on
+    /// Address to listen on; any but loopback needs a secure cluster, or --allow-insecure
     #[arg(long, value_name = "IP", default_value = "127.0.0.1", env = "ANCHO_BIND")]
     bind: IpAddr,
     /// Port for Flight SQL; 0 takes a free one, as for the other ports
@@ -128,6 +128,8 @@ pub struct Args {
     #[command(flatten)]
     tls: NodeTlsArgs,
     #[command(flatten)]
+    exposure: super::exposure_flags::ExposureArgs,
+    #[command(flatten)]
     client_tls: ClientTlsArgs,
     #[command(flatten)]
     otlp: super::otlp_flags::OtlpArgs,
@@ -146,7 +148,7 @@ pub struct Args {
 pub async fn run(args: Args) -> anyhow::Result<()> {
     server::detach(args.detached);
     let export = args.otlp.start("scheduler")?;
-    tls_flags::install(&args.tls, &args.client_tls, args.bind)?;
+    tls_flags::install(&args.tls, &args.client_tls)?;
     let ready_file = args.ready_file.clone();
     let handle = Scheduler::start(options(args)?).await?;
     let optional = |name: &str, port: Port, address: Option<SocketAddr>| {
@@ -195,6 +197,8 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
             anyhow::bail!("--peers lists node {id} twice");
         }
     }
+    let auth = args.auth.options()?;
+    args.exposure.check(args.bind, args.tls.is_required(), auth.is_none())?;
     let at = |port| SocketAddr::new(args.bind, port);
     let secrets = [&args.tls.tls_dir, &args.client_tls.tls_key, &args.auth.admin_password_file];
     let mut options = SchedulerOptions {
@@ -231,7 +235,8 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
         growth: GrowthPolicy { rows: args.spread_rows, bytes: args.spread_size },
         election_timeout: (args.election_timeout_min, args.election_timeout_max),
         spool_bytes: args.spool_size,
-        auth: args.auth.options()?,
+        auth,
+        allowed_hosts: args.exposure.allowed_hosts,
         ..SchedulerOptions::new(args.data_dir)
     };
     args.postgres.apply(args.bind, &mut options)?;

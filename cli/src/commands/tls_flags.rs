@@ -1,5 +1,5 @@
 //! The TLS flags of schedulers and executors.
-use std::{net::IpAddr, path::PathBuf};
+use std::path::PathBuf;
 
 use ancho_core::tls::{self, Mode, Options, Port};
 
@@ -16,6 +16,13 @@ pub(super) struct NodeTlsArgs {
     /// Use TLS on the metrics port too
     #[arg(long)]
     tls_metrics: bool,
+}
+
+impl NodeTlsArgs {
+    /// Whether the internal port takes only nodes with a certificate.
+    pub(super) fn is_required(&self) -> bool {
+        self.tls_dir.is_some() && matches!(self.tls_mode, None | Some(ModeArg::Require))
+    }
 }
 
 /// The flags of a node that serves clients.
@@ -42,8 +49,8 @@ enum ModeArg {
     Require,
 }
 
-/// Sets up TLS for this process, before it listens on `bind` or calls anybody.
-pub(super) fn install(node: &NodeTlsArgs, clients: &ClientTlsArgs, bind: IpAddr) -> anyhow::Result<()> {
+/// Sets up TLS for this process, before it listens or calls anybody.
+pub(super) fn install(node: &NodeTlsArgs, clients: &ClientTlsArgs) -> anyhow::Result<()> {
     let mut options = Options::default();
     options.dir.clone_from(&node.tls_dir);
     options.public = clients.tls_cert.clone().zip(clients.tls_key.clone()).map(<[PathBuf; 2]>::from);
@@ -54,12 +61,6 @@ pub(super) fn install(node: &NodeTlsArgs, clients: &ClientTlsArgs, bind: IpAddr)
     };
     options.plaintext_clients = clients.tls_plaintext_clients;
     options.metrics = node.tls_metrics;
-    if !bind.is_loopback() && (options.dir.is_none() || options.mode != Mode::Require) {
-        tracing::warn!(
-            "the internal port accepts plaintext on {bind}, so anyone who reaches it can act as a node, with full access \
-             to the data: use --tls-dir and --tls-mode require"
-        );
-    }
     if options.dir.is_some() || options.public.is_some() {
         return Ok(tls::install(options)?);
     }

@@ -11,8 +11,8 @@ mod values;
 
 pub use self::{
     runtime::{
-        clock, compute, duration, error, fingerprint, identity, ids, machine, node_calls, otlp, recorder, redact,
-        release, rpc, tls, trace,
+        clock, compute, duration, error, fingerprint, identity, ids, machine, node_calls, origins, otlp, private,
+        recorder, redact, release, rpc, tls, trace,
     },
     store::{cold_tier, object_stores, recovery, scrub, snapshot},
     table::{

@@ -214,7 +214,7 @@ async fn metrics_are_served_where_they_are_asked_for() {
     let deadline = Instant::now() + Duration::from_secs(10);
     loop {
         let mut connection = tokio::net::TcpStream::connect(address).await.unwrap();
-        connection.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await.unwrap();
+        connection.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await.unwrap();
         let mut text = String::new();
         connection.read_to_string(&mut text).await.unwrap();
         let engine = [

@@ -155,6 +155,10 @@ impl ProcessBuilder {
     fn hosted(&self, host: usize, mut node: Node) -> Node {
         node.address = self.address(host);
         node.arguments.extend(["--bind".to_owned(), node.address.to_string()]);
+        if !node.address.is_loopback() {
+            // A released binary would refuse the flag.
+            node.environment.extend([("ANCHO_ALLOW_INSECURE".to_owned(), "true".to_owned())]);
+        }
         node.host = self.network.clone().map(|network| (network, host));
         if let Some(library) = &self.clock_library {
             let clock = [("LD_PRELOAD", library.clone()), ("FAKETIME_TIMESTAMP_FILE", node.clock_file())];

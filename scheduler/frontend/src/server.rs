@@ -8,6 +8,7 @@ use std::{
 use ancho_core::{
     duty::Supervisor,
     error::{Error, Result},
+    origins::{Authority, OriginCheck},
     recorder::{fold_histograms, render},
     rpc,
     tls::{Listener, Port},
@@ -25,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tower::util::MapResponseLayer;
 
 use super::{
-    auth::{ProtectedFlight, SharedAuthenticator, protect_http},
+    auth::{ProtectedFlight, SharedAuthenticator, check_origins, protect_http},
     flight::{FlightFrontend, undecodable_as_invalid},
     http::{SharedPeers, router_over},
     jobs::Jobs,
@@ -61,6 +62,8 @@ pub struct FrontendOptions {
     pub metrics: Option<SocketAddr>,
     /// Checks the credentials of clients. Without it, every client is admin.
     pub authenticator: Option<SharedAuthenticator>,
+    /// The hosts of proxies, at which browsers may reach the ports too.
+    pub allowed_hosts: Vec<Authority>,
     /// The sessions of both front ends.
     pub sessions: Sessions,
     /// The statements that run in the background.
@@ -86,6 +89,7 @@ impl FrontendOptions {
             http: None,
             metrics: None,
             authenticator: None,
+            allowed_hosts: Vec::new(),
             sessions: Sessions::default(),
             jobs: Jobs::default(),
             peers: None,
@@ -139,11 +143,13 @@ impl Frontends {
             };
             tasks.push(tokio::spawn(server.serve(listener)));
         }
+        let origins = OriginCheck::new(&options.allowed_hosts);
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
             let routes = router_over(service, options.sessions.clone(), options.jobs.clone(), options.peers.clone())
                 .layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
-            let routes = protect_http(routes, options.authenticator.clone());
+            let origins = if options.authenticator.is_some() { origins.clone() } else { origins.open_at(addr) };
+            let routes = check_origins(protect_http(routes, options.authenticator.clone()), origins);
             tasks.push(serve_http("http", Listener::new(listener, Port::Http), routes, handle.stop.clone()));
         }
         if let Some((listener, addr)) = metrics {
@@ -152,7 +158,7 @@ impl Frontends {
             let probes = probes::router(Arc::clone(&options.has_quorum), handle.draining.clone());
             let duties = options.duties.scope(handle.stop.clone());
             duties.always("histograms", &(), |()| fold_histograms());
-            let routes = metrics_router()?.merge(probes);
+            let routes = check_origins(metrics_router()?.merge(probes), origins.open_at(addr));
             tasks.push(serve_http("metrics", listener, routes, handle.stop.clone()));
         }
         handle.tasks = tasks;
@@ -234,6 +240,7 @@ fn serve_flight(
 ) -> JoinHandle<()> {
     let incoming = Listener::new(listener, Port::Flight).incoming();
     let flight = FlightFrontend::new(service, options.sessions.clone(), options.jobs.clone(), options.transaction_idle);
+    let origins = OriginCheck::new(&options.allowed_hosts);
     let server = rpc::plain_server()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
@@ -243,7 +250,7 @@ fn serve_flight(
         .initial_stream_window_size(rpc::STREAM_WINDOW)
         .initial_connection_window_size(rpc::STREAM_WINDOW)
         .layer(MapResponseLayer::new(undecodable_as_invalid::<tonic::body::Body>))
-        .add_service(ProtectedFlight::new(flight.into_server(), options.authenticator.clone()))
+        .add_service(ProtectedFlight::new(flight.into_server(), options.authenticator.clone(), origins))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned());
     tokio::spawn(async move {
         if let Err(error) = server.await {

@@ -363,16 +363,3 @@ fn password_user(state: &ClusterState, name: &str) -> Option<(Identity, Secret)>
     let identity = Identity { name: name.to_owned(), role: user.role, id: user.id.clone(), credential };
     Some((identity, user.password_hash.clone()?))
 }
-
-/// Warns if other machines can reach the client ports without authentication, or without TLS.
-pub(crate) fn warn_if_exposed(addresses: &[SocketAddr], has_authentication: bool, has_tls: bool) {
-    let Some(address) = addresses.iter().find(|address| !address.ip().to_canonical().is_loopback()) else { return };
-    if !has_authentication {
-        tracing::warn!(
-            "AUTHENTICATION IS OFF and clients can connect to {address}: anyone who reaches it is admin and can read, \
-             change and drop everything; set --admin-password-file and --tls-dir"
-        );
-    } else if !has_tls {
-        tracing::warn!("passwords and tokens reach {address} unencrypted; set --tls-dir, or put a TLS proxy in front");
-    }
-}

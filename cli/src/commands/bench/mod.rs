@@ -334,7 +334,9 @@ fn hosts(network: Option<&Namespaces>, options: &UpOptions, program: &Path) -> B
 
 /// The words that run a program on a host.
 fn command_on(network: &Namespaces, host: usize, program: &Path) -> Vec<String> {
-    [vec!["ip".to_owned()], network.launching(host, program)].concat()
+    // A namespace's address is not loopback. A released binary would refuse the flag, but ignores its variable.
+    let first = ["env", "ANCHO_ALLOW_INSECURE=true", "ip"].map(str::to_owned);
+    [first.to_vec(), network.launching(host, program)].concat()
 }
 
 /// Stops a cluster, and removes its directory unless it is to be kept.

@@ -143,6 +143,9 @@ spec:
             - {name: ANCHO_TLS_DIR, value: /etc/ancho/tls}
             - {name: ANCHO_TLS_MODE, value: {{ $mode }}}
             {{- end }}
+            {{- if ne $mode "require" }}
+            - {name: ANCHO_ALLOW_INSECURE, value: "true"}
+            {{- end }}
             {{- if $hasPassword }}
             - {name: ANCHO_ADMIN_PASSWORD_FILE, value: /etc/ancho/auth/admin-password}
             - {name: ANCHO_RESTRICT_LOCAL_FILES, value: "true"}

@@ -21,8 +21,9 @@ async fn http(address: &str, requests: &[(&str, &str)]) -> anyhow::Result<String
     for (number, (headers, sql)) in requests.iter().enumerate() {
         let close = if number + 1 == requests.len() { "connection: close\r\n" } else { "" };
         let length = sql.len();
-        let request =
-            format!("POST /v1/sql HTTP/1.1\r\nhost: a\r\n{headers}{close}content-length: {length}\r\n\r\n{sql}");
+        let request = format!(
+            "POST /v1/sql HTTP/1.1\r\nhost: localhost\r\n{headers}{close}content-length: {length}\r\n\r\n{sql}"
+        );
         connection.write_all(request.as_bytes()).await?;
     }
     let mut responses = String::new();

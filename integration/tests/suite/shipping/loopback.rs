@@ -162,7 +162,9 @@ impl Deployment {
 
     async fn http(&self, node: usize, port: u64, path: &str) -> anyhow::Result<String> {
         let mut socket = TcpStream::connect(format!("{}:{port}", self.address(node))).await?;
-        socket.write_all(format!("GET {path} HTTP/1.1\r\nHost: pod\r\nConnection: close\r\n\r\n").as_bytes()).await?;
+        socket
+            .write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").as_bytes())
+            .await?;
         let mut reply = String::new();
         socket.read_to_string(&mut reply).await?;
         Ok(reply)

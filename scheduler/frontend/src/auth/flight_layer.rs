@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_core::identity::Secret;
+use ancho_core::{identity::Secret, origins::OriginCheck};
 use arrow_flight::HandshakeRequest;
 use futures::future::BoxFuture;
 use http::request::Parts;
@@ -24,17 +24,18 @@ use crate::{request::Principal, status::to_status};
 /// How long a handshake waits for the client's side of the stream.
 const HANDSHAKE_WAIT: Duration = Duration::from_secs(1);
 
-/// The Flight service behind authentication. Without an authenticator, every call passes.
+/// The Flight service behind authentication. Without an authenticator, every call passes that no foreign page makes.
 #[derive(Debug, Clone)]
 pub struct ProtectedFlight<S> {
     inner: S,
     authenticator: Option<SharedAuthenticator>,
+    origins: OriginCheck,
 }
 
 impl<S> ProtectedFlight<S> {
     /// Wraps a service.
-    pub fn new(inner: S, authenticator: Option<SharedAuthenticator>) -> Self {
-        Self { inner, authenticator }
+    pub fn new(inner: S, authenticator: Option<SharedAuthenticator>, origins: OriginCheck) -> Self {
+        Self { inner, authenticator, origins }
     }
 }
 
@@ -57,6 +58,10 @@ where
     }
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
+        // With TLS a browser speaks HTTP/2, and so can send a call.
+        if let Err(error) = self.origins.check(&request) {
+            return Box::pin(std::future::ready(Ok(to_status(error).into_http::<Body>())));
+        }
         let Some(authenticator) = self.authenticator.clone() else { return Box::pin(self.inner.call(request)) };
         // The one that was polled ready is the one to call.
         let other = self.inner.clone();

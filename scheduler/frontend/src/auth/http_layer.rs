@@ -4,13 +4,14 @@ use std::{sync::Arc, time::Duration};
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     identity::{Role, Secret},
+    origins::OriginCheck,
     tls::Connection,
 };
 use axum::{
     Extension, Json, Router,
     body::{Body, to_bytes},
     extract::{MatchedPath, Request, State},
-    middleware::{Next, from_fn_with_state},
+    middleware::{Next, from_fn_with_state, map_request_with_state},
     response::{IntoResponse, Response},
     routing::{get, post},
 };
@@ -41,6 +42,16 @@ pub fn protect_http(routes: Router, authenticator: Option<SharedAuthenticator>) 
     }
 }
 
+/// The routes, closed to the pages of other sites. Browsers add cookies and passwords to their requests too.
+pub(crate) fn check_origins(routes: Router, origins: OriginCheck) -> Router {
+    routes.layer(map_request_with_state(origins, check_origin))
+}
+
+async fn check_origin(State(origins): State<OriginCheck>, request: Request) -> Result<Request, Rejection> {
+    origins.check(&request)?;
+    Ok(request)
+}
+
 async fn guard(State(authenticator): State<SharedAuthenticator>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     match admit(authenticator.as_ref(), &mut parts).await {
@@ -66,29 +77,9 @@ async fn admit(authenticator: &dyn Authenticator, request: &mut Parts) -> Result
     Ok(())
 }
 
-/// The credentials of a request. Browsers add cookies and passwords by themselves, also for another site's forms.
+/// The credentials of a request, in its headers or else in its cookie.
 fn presented(request: &Parts) -> Result<Option<Credentials>> {
-    let credentials = match Credentials::of_headers(&request.headers)? {
-        Some(bearer @ Credentials::Bearer(_)) => return Ok(Some(bearer)),
-        password => password.or_else(|| Credentials::of_cookie(&request.headers)),
-    };
-    if credentials.is_some() && !request.method.is_safe() {
-        check_same_origin(&request.headers)?;
-    }
-    Ok(credentials)
-}
-
-/// `SameSite` alone would let other ports and sibling hosts through. Clients that send neither header are no browsers.
-fn check_same_origin(headers: &HeaderMap) -> Result<()> {
-    let is_same = match (headers.get("sec-fetch-site"), headers.get(header::ORIGIN)) {
-        (Some(site), _) => site == "same-origin" || site == "none",
-        (None, Some(origin)) => {
-            let origin = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-            origin.zip(headers.get(header::HOST)).is_some_and(|((_, authority), host)| host == authority)
-        }
-        (None, None) => true,
-    };
-    if is_same { Ok(()) } else { Err(Error::permission_denied("a cross-origin request must send a Bearer token")) }
+    Ok(Credentials::of_headers(&request.headers)?.or_else(|| Credentials::of_cookie(&request.headers)))
 }
 
 #[derive(Deserialize)]
@@ -118,7 +109,6 @@ async fn log_in(
 ) -> Result<Response, Rejection> {
     let Some(authenticator) = authenticator else { return Ok(Json(describe(&Principal::Anonymous)).into_response()) };
     let (request, body) = request.into_parts();
-    check_same_origin(&request.headers)?;
     let credentials = login_credentials(&request.headers, body).await?;
     let login = authenticator.log_in(&credentials, peer(&request.extensions)).await?;
     let mut answer = describe(&Principal::User(Arc::new(login.user)));
@@ -134,7 +124,6 @@ async fn log_out(
     request: Request,
 ) -> Result<Response, Rejection> {
     let (request, _) = request.into_parts();
-    check_same_origin(&request.headers)?;
     if let Some(authenticator) = authenticator
         && let Some(credentials) = presented(&request)?
     {
@@ -182,27 +171,5 @@ impl IntoResponse for Rejection {
             response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"ancho\""));
         }
         response
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_requests_of_the_own_origin_may_use_the_cookie() {
-        for (name, value, is_accepted) in [
-            ("accept", "*/*", true),
-            ("sec-fetch-site", "same-origin", true),
-            ("sec-fetch-site", "same-site", false),
-            ("sec-fetch-site", "cross-site", false),
-            ("origin", "http://localhost:8090", true),
-            ("origin", "http://localhost:3000", false),
-            ("origin", "null", false),
-        ] {
-            let request = http::Request::post("/v1/sql").header("host", "localhost:8090").header(name, value);
-            let (request, ()) = request.header("cookie", "ancho_token=t").body(()).unwrap().into_parts();
-            assert_eq!(presented(&request).is_ok(), is_accepted, "{name}: {value}");
-        }
     }
 }

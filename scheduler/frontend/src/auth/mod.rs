@@ -20,6 +20,7 @@ use ancho_core::{
 use futures::future::BoxFuture;
 use http::{Extensions, HeaderMap, header};
 
+pub(crate) use self::http_layer::check_origins;
 pub use self::{
     credentials::{API_KEY_HEADER, Credentials, TOKEN_COOKIE},
     flight_layer::{ProtectedFlight, handshake_token},

@@ -207,13 +207,13 @@ async fn metrics_count_statements_of_all_nodes_of_the_process() {
     setup.query("SELECT nothing FROM t").await.unwrap_err();
     let body = "INSERT INTO t VALUES (8, 'x')";
     let post = format!(
-        "POST /v1/sql HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+        "POST /v1/sql HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
     let answer = over_socket(setup.handle.http_addr.unwrap(), &post).await;
     assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("{\"rows_affected\":1}"), "{answer}");
 
-    let get = "GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    let get = "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     for handle in [&setup.handle, &second.handle] {
         let text = over_socket(handle.metrics_addr.unwrap(), get).await;
         for line in [
@@ -229,6 +229,34 @@ async fn metrics_count_statements_of_all_nodes_of_the_process() {
     }
     setup.handle.shutdown().await;
     second.handle.shutdown().await;
+}
+
+#[tokio::test]
+async fn pages_of_other_sites_reach_no_port() {
+    let mut setup = Setup::new().await;
+    let (http, metrics) = (setup.handle.http_addr.unwrap(), setup.handle.metrics_addr.unwrap());
+    let ask = async |addr: std::net::SocketAddr, route: &str, headers: &str, body: &str| {
+        let length = body.len();
+        let head = format!("{route} HTTP/1.1\r\n{headers}\r\nConnection: close\r\nContent-Length: {length}");
+        over_socket(addr, &format!("{head}\r\n\r\n{body}")).await
+    };
+    let routes = crate::auth::rules::HTTP_ROUTES.iter().map(|(method, path, _)| (http, format!("{method} {path}")));
+    let others = [(http, "GET /nothing"), (metrics, "GET /metrics"), (metrics, "GET /v1/quorum")];
+    let foreign = ["Host: localhost\r\nOrigin: https://other.example", "Host: other.example"];
+    for (addr, route) in routes.chain(others.map(|(addr, route)| (addr, route.to_owned()))) {
+        for headers in foreign {
+            let answer = ask(addr, &route.replace(['{', '}'], ""), headers, "").await;
+            assert!(answer.starts_with("HTTP/1.1 403") && answer.contains("--allowed-hosts"), "{route}: {answer}");
+        }
+    }
+    let own = "Host: localhost:1\r\nOrigin: http://localhost:1";
+    let answer = ask(http, "POST /v1/sql", own, "SELECT id FROM t").await;
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+
+    setup.client.set_header("origin", "https://other.example");
+    let refused = super::status(setup.query("SELECT id FROM t").await.unwrap_err());
+    assert_eq!(refused.code(), tonic::Code::PermissionDenied);
+    setup.handle.shutdown().await;
 }
 
 #[tokio::test]
