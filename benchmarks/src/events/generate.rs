@@ -26,16 +26,11 @@ struct Manifest {
     rows: BTreeMap<String, u64>,
 }
 
-/// Writes `dir/<table>/part-<i>.parquet`, unless an earlier call has. Blocks.
+/// Writes `dir/<table>/part-<i>.parquet`, unless an earlier call has. Each suite needs its own directory. Blocks.
 ///
 /// # Errors
 /// When DuckDB cannot be installed or fails, or `dir` holds files that it did not write.
-pub fn generate(dir: &Path, scale: f64) -> anyhow::Result<Dataset> {
-    generate_suite(Suite::Shop, dir, scale)
-}
-
-/// As [`generate`], for any suite. Each needs a directory of its own.
-pub fn generate_suite(suite: Suite, dir: &Path, scale: f64) -> anyhow::Result<Dataset> {
+pub fn generate(suite: Suite, dir: &Path, scale: f64) -> anyhow::Result<Dataset> {
     generate_tables(suite.name(), &[suite.fact()], dir, scale)
 }
 
@@ -79,7 +74,8 @@ mod tests {
     #[test]
     fn events_are_in_time_order_and_the_same_every_time() {
         let parent = tempfile::tempdir().expect("a folder");
-        let [first, second] = ["a", "b"].map(|name| generate(&parent.path().join(name), 0.001).expect("generated"));
+        let [first, second] =
+            ["a", "b"].map(|name| generate(Suite::Shop, &parent.path().join(name), 0.001).expect("generated"));
         let rows: Vec<(&str, u64)> = first.tables.iter().map(|table| (table.name.as_str(), table.rows)).collect();
         assert_eq!(rows, [("campaigns", 200), ("events", 10_000), ("products", 1000), ("users", 500)]);
         assert_eq!(first.yaml(4).matches("partition_by").count(), 1);

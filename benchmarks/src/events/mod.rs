@@ -5,7 +5,6 @@ mod queries;
 
 use crate::tpch::Query;
 
-pub use generate::generate_suite;
 pub(crate) use generate::generate_tables;
 pub use generate::{DEFAULT_BUCKETS, generate};
 pub use queries::QUERIES;

@@ -5,7 +5,6 @@ use super::engine::{ConcurrentRun, SqlEngine, TimedResult};
 use super::mixed::{MixedLoad, MixedRun};
 use crate::dataset::{Benchmark, Dataset};
 use crate::python::PythonEnv;
-use crate::tpch::GeneratedData;
 use ancho_macros::async_trait;
 use anyhow::Context;
 use arrow::record_batch::RecordBatch;
@@ -37,23 +36,12 @@ impl DuckDbEngine {
     pub const NAME: &'static str = "duckdb";
 
     /// Starts DuckDB with `threads` threads on the database file `database`, and loads the generated
-    /// Parquet files into it unless that has been done before.
+    /// Parquet files into it unless that has been done before. A query is interrupted after `timeout`.
     ///
     /// # Errors
     /// When the interpreter does not start, lacks the packages, or the loaded tables have other row
     /// counts than the generated ones.
     pub async fn start(
-        python: &PythonEnv,
-        database: &Path,
-        data: &GeneratedData,
-        threads: usize,
-    ) -> anyhow::Result<Self> {
-        Self::start_with(python, database, &data.dataset(), threads, None).await
-    }
-
-    /// As [`DuckDbEngine::start`] for the tables of any benchmark. A query is interrupted after `timeout`, so that
-    /// the next one can run.
-    pub async fn start_with(
         python: &PythonEnv,
         database: &Path,
         data: &Dataset,

@@ -61,8 +61,6 @@ pub use recording::record;
 #[cfg(not(feature = "no-bench"))]
 pub use report::{EngineResult, QueryReport, Report};
 #[cfg(not(feature = "no-bench"))]
-pub use suite::run_under;
-#[cfg(not(feature = "no-bench"))]
-pub use suite::{SuiteOptions, run_suite, run_workload};
+pub use suite::{SuiteOptions, run_suite, run_under};
 #[cfg(not(feature = "no-bench"))]
 pub use summary::Summary;

@@ -154,13 +154,8 @@ impl Report {
         })
     }
 
-    /// The report as JSON.
-    pub fn to_json(&self) -> anyhow::Result<String> {
-        self.to_json_with(None)
-    }
-
     /// The report as JSON, with its summaries and with the concurrent `clients` that followed it.
-    pub fn to_json_with(&self, clients: Option<&ClientsReport>) -> anyhow::Result<String> {
+    pub fn to_json(&self, clients: Option<&ClientsReport>) -> anyhow::Result<String> {
         #[derive(Serialize)]
         struct Json<'a> {
             #[serde(flatten)]
@@ -173,18 +168,10 @@ impl Report {
     }
 
     /// The whole report as the text that a run of TPC-H printed.
-    pub fn to_text(&self) -> String {
-        self.to_text_of(Benchmark::Tpch)
-    }
-
-    /// The whole report as the text that a run of `benchmark` printed.
-    pub fn to_text_of(&self, benchmark: Benchmark) -> String {
-        let mut text = self.header(benchmark) + "\n";
-        for query in &self.queries {
-            text += &self.line(query);
-            text.push('\n');
-        }
-        text + &self.footer(benchmark)
+    #[cfg(test)]
+    pub(super) fn to_text(&self) -> String {
+        let lines: String = self.queries.iter().map(|query| self.line(query) + "\n").collect();
+        format!("{}\n{lines}{}", self.header(Benchmark::Tpch), self.footer(Benchmark::Tpch))
     }
 
     pub(super) fn header(&self, benchmark: Benchmark) -> String {

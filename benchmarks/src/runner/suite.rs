@@ -76,23 +76,13 @@ pub async fn run_suite(
     options: &SuiteOptions,
     out: &mut (dyn Write + Send),
 ) -> anyhow::Result<Report> {
-    run_workload(Workload::Tpch, engines, options, out).await
-}
-
-/// As [`run_suite`] for any benchmark; the last line begins with its name.
-pub async fn run_workload(
-    workload: Workload<'_>,
-    engines: &mut [Box<dyn SqlEngine>],
-    options: &SuiteOptions,
-    out: &mut (dyn Write + Send),
-) -> anyhow::Result<Report> {
-    let report = run_queries(workload, engines, options, &Conditions::default(), out).await?.report;
-    write!(out, "{}", report.footer(workload.benchmark()))?;
+    let report = run_queries(Workload::Tpch, engines, options, &Conditions::default(), out).await?.report;
+    write!(out, "{}", report.footer(Workload::Tpch.benchmark()))?;
     out.flush()?;
     Ok(report)
 }
 
-/// As [`run_workload`] under `conditions`, with first runs, peak memory and stored sizes before the last line.
+/// As [`run_suite`] for any benchmark and under `conditions`, with first runs, peak memory and stored sizes before the last line.
 pub async fn run_under(
     conditions: &Conditions,
     workload: Workload<'_>,

@@ -65,7 +65,7 @@ async fn engines_take_turns_and_the_last_one_judges() {
     assert_eq!(report.queries[0].results[0].runs_ms.len(), 2);
     assert!(text.ends_with("tpch: 2 passed, 0 failed\n"), "{text}");
     assert_eq!(text, report.to_text());
-    let json: serde_json::Value = serde_json::from_str(&report.to_json().expect("JSON")).expect("JSON");
+    let json: serde_json::Value = serde_json::from_str(&report.to_json(None).expect("JSON")).expect("JSON");
     assert_eq!(json["queries"][1]["number"], 19);
 }
 
@@ -139,7 +139,7 @@ async fn every_engine_gives_the_reference_answers() {
     let data = write_parquet(dir.path(), 0.01, 2, &|_| {}).expect("generated");
     let python = PythonEnv::ensure(None).expect("a Python environment");
     let database = dir.path().join("duckdb.db");
-    let duckdb = DuckDbEngine::start(&python, &database, &data, 2).await.expect("DuckDB");
+    let duckdb = DuckDbEngine::start(&python, &database, &data.dataset(), 2, None).await.expect("DuckDB");
     let datafusion = DataFusionEngine::over_parquet(&data, 2).await.expect("DataFusion");
     let roots = [dir.path().join("executor-1"), dir.path().join("executor-2")];
     for root in &roots {
@@ -173,7 +173,7 @@ async fn datafusion_agrees_with_duckdb_at_scale_1() {
     let data = write_parquet(dir.path(), 1.0, 4, &|_| {}).expect("generated");
     let python = PythonEnv::ensure(None).expect("a Python environment");
     let database = dir.path().join("duckdb.db");
-    let duckdb = DuckDbEngine::start(&python, &database, &data, 2).await.expect("DuckDB");
+    let duckdb = DuckDbEngine::start(&python, &database, &data.dataset(), 2, None).await.expect("DuckDB");
     let datafusion = DataFusionEngine::over_parquet(&data, 2).await.expect("DataFusion");
     let mut options = SuiteOptions::new(1.0, 2);
     options.warmup = 0;

@@ -8,7 +8,7 @@ use std::{
 use ancho_benchmarks::{
     dashboard::{self, DashboardBench, ORDERS, Reference, STAR, Target},
     dataset::Dataset,
-    events::{Suite, generate_suite},
+    events::{self, Suite},
     findings::Findings,
     outln,
     python::PythonEnv,
@@ -173,7 +173,7 @@ impl Setup<'_> {
     async fn web(&self, findings: &mut Findings) -> anyhow::Result<()> {
         let (scale, executors) = (self.args.scale, usize::from(self.args.executors));
         let directory = self.dir.join(format!("events-web-{scale}"));
-        let data = tokio::task::spawn_blocking(move || generate_suite(Suite::Web, &directory, scale)).await??;
+        let data = tokio::task::spawn_blocking(move || events::generate(Suite::Web, &directory, scale)).await??;
         let queries = Suite::Web.queries().iter().map(|query| query.number).collect();
         let options = SuiteOptions { queries, ..SuiteOptions::new(scale, cores()) };
         let duckdb = self.duckdb(&data).await?;

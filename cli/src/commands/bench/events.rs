@@ -64,7 +64,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     for options in &scales {
         let (folder, scale) = (dir.join(format!("{prefix}-{}", options.scale)), options.scale);
         let progress = bar(1, "generating events");
-        let data = tokio::task::spawn_blocking(move || events::generate_suite(suite, &folder, scale)).await;
+        let data = tokio::task::spawn_blocking(move || events::generate(suite, &folder, scale)).await;
         progress.finish_and_clear();
         let data = data.context("the generator ended early")??;
         let start_peers =

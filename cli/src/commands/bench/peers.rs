@@ -50,13 +50,13 @@ pub(super) async fn start(
 pub(super) async fn start_duckdb(data: &Dataset, options: &SuiteOptions) -> anyhow::Result<DuckDbEngine> {
     let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
     let database = data.dir.with_added_extension("duckdb");
-    DuckDbEngine::start_with(&python, &database, data, options.cores, Some(options.timeout)).await
+    DuckDbEngine::start(&python, &database, data, options.cores, Some(options.timeout)).await
 }
 
 /// Starts DuckDB on a new file in `dir`, without tables.
 pub(super) async fn empty_duckdb(dir: &Path, timeout: Option<Duration>) -> anyhow::Result<DuckDbEngine> {
     let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
-    DuckDbEngine::start_with(&python, &dir.join("tables.duckdb"), &no_tables(dir), cores(), timeout).await
+    DuckDbEngine::start(&python, &dir.join("tables.duckdb"), &no_tables(dir), cores(), timeout).await
 }
 
 /// What a peer starts with if statements make its tables.

@@ -325,7 +325,7 @@ impl SuiteArgs {
             write!(io::stdout(), "\n{growth}")?;
         }
         if let Some(file) = &self.json {
-            let report = serde_json::from_str(&report.to_json_with(last.concurrent.as_ref())?)?;
+            let report = serde_json::from_str(&report.to_json(last.concurrent.as_ref())?)?;
             let json = Json { report, measured: &last.measured, growth, with_clients: last.with_clients.as_ref() };
             write_file(file, &(serde_json::to_string_pretty(&json)? + "\n"))?;
         }
