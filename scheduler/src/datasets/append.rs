@@ -13,8 +13,9 @@ use ancho_core::{
     convert::type_name,
     duration,
     error::{Error, Result},
-    spec::{DatasetSpec, refresh::TimeFormat, settings::TIME_COLUMN},
+    spec::{DatasetSpec, TimeFormat},
     storable::is_time_type,
+    table_options::TIME_COLUMN,
     tree::Tree,
 };
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};

@@ -16,7 +16,8 @@ use ancho_core::{
     durability::{self, DURABILITY, Durability},
     error::{Error, Result},
     ids::TableId,
-    spec::{DatasetSpec, settings::IN_MEMORY},
+    spec::DatasetSpec,
+    table_options::IN_MEMORY,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::definition::new_table;

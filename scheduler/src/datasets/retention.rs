@@ -13,7 +13,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     row_ids,
-    spec::{DatasetSpec, refresh::RefreshOptions},
+    spec::{DatasetSpec, RefreshOptions},
 };
 use ancho_exec::plan::changes::WriteForm;
 use ancho_frontend::caller::Caller;

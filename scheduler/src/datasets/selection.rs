@@ -5,11 +5,8 @@ use ancho_connectors::filters::{self, Position, TimeColumn};
 use ancho_control::state::Table;
 use ancho_core::{
     error::Result,
-    spec::{
-        DatasetSpec, LAST_MODIFIED,
-        refresh::RefreshOptions,
-        settings::{TIME_COLUMN, keeps_repeats},
-    },
+    spec::{DatasetSpec, LAST_MODIFIED, RefreshOptions, settings::keeps_repeats},
+    table_options::TIME_COLUMN,
 };
 use ancho_semantics::workarounds::functions::row_number;
 use arrow::datatypes::Schema;

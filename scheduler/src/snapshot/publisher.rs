@@ -23,8 +23,7 @@ use ancho_core::{
         ENGINE, FORMAT, Head, HeadEntry, SetPartition, SnapshotLocation, SnapshotSet, SnapshotStore, StoredObject,
         change::change_summarized, head::GRACE, names, policy::SnapshotPolicy, set::sha256_hex,
     },
-    spec::settings::is_of_snapshots,
-    table_options::{REORDER, SPREAD},
+    table_options::{REORDER, SPREAD, is_of_snapshots},
     trace::{self, Span},
 };
 use ancho_exec::plan::channels::Channels;

@@ -2,7 +2,8 @@
 use ancho_control::state::Table;
 use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
-    spec::settings::{TIME_COLUMN, keeps_repeats},
+    spec::settings::keeps_repeats,
+    table_options::TIME_COLUMN,
 };
 use ancho_exec::plan::{changes::KeyRule, write::WriteTarget};
 use ancho_frontend::caller::Caller;

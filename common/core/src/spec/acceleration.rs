@@ -5,16 +5,19 @@ use datafusion::sql::sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, Functi
 use serde::{Deserialize, Serialize};
 use serde_norway::Value;
 
-pub use super::modes::{APPEND_MODE, CACHING_MODE, CHANGES_MODE, DISABLED_MODE, FULL_MODE, SNAPSHOT_MODE};
 use super::{
-    engine, expression, modes::Declared, refresh_keys::Keys, retention::Retention, settings, snapshots, stored,
+    engine, expression,
+    modes::{APPEND_MODE, CACHING_MODE, CHANGES_MODE, DISABLED_MODE, Declared, SNAPSHOT_MODE},
+    refresh_keys::Keys,
+    retention::Retention,
+    settings, snapshots, stored,
 };
 use crate::{
     runtime::duration,
     table::{
         fields::{Fields, KeyPath, Problems, kind, scalar},
         partition::{PartitionSpec, hash::MAX_BUCKETS},
-        table_options::{TableOptions, aggregates::MAINTAINED_AGGREGATES, durability},
+        table_options::{self, TableOptions, aggregates::MAINTAINED_AGGREGATES, durability},
     },
     values::walk::walk_expressions,
 };
@@ -136,14 +139,14 @@ impl AccelerationSpec {
             problems.add(&fields.path("primary_key"), "the key is that of the snapshot: remove it");
         }
         check_key_covers_partitions(&fields, &partition_by, &primary_key, problems);
-        let of_mode = in_memory.then(|| (settings::IN_MEMORY.to_owned(), true.to_string())).into_iter().collect();
+        let of_mode = in_memory.then(|| (table_options::IN_MEMORY.to_owned(), true.to_string())).into_iter().collect();
         let mut params = match fields.get("params") {
             Some((path, value)) => engine::read_params(&path, value, other_engine, mode, of_mode, problems),
             None => of_mode,
         };
         let indexes = read_indexes(&mut fields, problems);
         if !indexes.is_empty() {
-            params.insert(settings::INDEXES.to_owned(), settings::index_list(&indexes));
+            params.insert(table_options::INDEXES.to_owned(), table_options::index_list(&indexes));
         } else if declared.remote.is_some() && fields.get("indexes").is_some() {
             stored::set(&mut params, stored::INFER_INDEXES, Some("false"));
         }
@@ -408,7 +411,7 @@ fn read_indexes(fields: &mut Fields<'_>, problems: &mut Problems) -> Vec<Vec<Str
                 continue;
             }
         }
-        match settings::parse_indexes(&key) {
+        match table_options::parse_indexes(&key) {
             Ok(parsed) if parsed.len() == 1 && !indexes.contains(&parsed[0]) => indexes.extend(parsed),
             Ok(parsed) if parsed.len() == 1 => problems.add(&path, "this index is listed twice"),
             Ok(_) => problems.add(&path, "one index is needed here: write columns of one in parentheses, `(a, b)`"),

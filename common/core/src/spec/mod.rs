@@ -22,21 +22,19 @@
 //! [`ClusterSpec::parse`] checks everything that can be checked without the source, and reports all problems at once,
 //! each with the path of its key. Nothing is ignored silently: a key is refused, has its effect, or gets a warning.
 //!
-//! * [`dataset`] – one dataset; `names`: its name; `catalog`: a dataset for each table of a database
-//! * [`acceleration`] – how its rows are stored and spread
-//! * [`refresh`] – when it is refreshed; `modes`, `refresh_keys`, `statements`: reading that; `stored`: storing it
+//! * `dataset` – one dataset; `names`: its name; `catalog`: a dataset for each table of a database
+//! * `acceleration` – how its rows are stored and spread
+//! * `refresh` – when it is refreshed; `modes`, `refresh_keys`, `statements`: reading that; `stored`: storing it
 //! * `engine`, `runtime` – keys of other engines, and keys for all datasets
 //! * [`settings`] – `acceleration.params`, and table options that are checked together
 //! * `snapshots` – where snapshots of tables go
-//! * [`source`] – where its rows come from, in which format
 //! * [`retention`] – for how long rows are kept
 //! * `query` – views, and other datasets over queries; `results_cache`: `runtime.caching`
 //! * `writes` – where the writes of statements go
-//! * [`secret`] – texts that may stand for environment variables
-pub mod acceleration;
+mod acceleration;
 mod aggregates;
 mod catalog;
-pub mod dataset;
+mod dataset;
 mod engine;
 mod expression;
 mod modes;
@@ -45,7 +43,7 @@ mod names;
 mod notice_tests;
 mod pushed;
 pub mod query;
-pub mod refresh;
+mod refresh;
 mod refresh_keys;
 #[cfg(test)]
 mod refresh_tests;
@@ -69,11 +67,9 @@ use serde_norway::Value;
 pub use self::catalog::CatalogSpec;
 use self::runtime::Runtime;
 pub use self::{
-    acceleration::{
-        APPEND_MODE, AccelerationSpec, CACHING_MODE, CHANGES_MODE, CHECK_INTERVAL, DISABLED_MODE, FULL_MODE,
-        SNAPSHOT_MODE,
-    },
+    acceleration::{AccelerationSpec, CHECK_INTERVAL},
     dataset::DatasetSpec,
+    modes::{APPEND_MODE, CACHING_MODE, CHANGES_MODE, DISABLED_MODE, FULL_MODE, SNAPSHOT_MODE},
     refresh::{Caching, LAST_MODIFIED, ReadyState, RefreshOptions, RefreshSql, Schedule, TimeFormat},
     runtime::environment_notices,
     writes::Writes,

@@ -1,5 +1,6 @@
 //! Every engine setting of the format has its effect or gets a notice, and a bad value is refused with the path of its key.
 use super::*;
+use crate::table::table_options;
 
 /// Name, a good value and a bad one.
 type Case = (&'static str, &'static str, &'static str);
@@ -97,7 +98,7 @@ fn a_moot_parameter_gets_a_notice_with_its_reason() {
         for (yaml, path) in in_both_scopes(name, good) {
             check_notice(&yaml, &path, "it has no effect: ");
         }
-        assert!(settings::check_table_option(name, good).unwrap_err().contains("it has no effect: "), "{name}");
+        assert!(table_options::check_table_option(name, good).unwrap_err().contains("it has no effect: "), "{name}");
     }
 }
 
@@ -159,7 +160,7 @@ fn the_byte_cap_of_the_memory_tier_bounds_a_dataset_in_memory() {
     let limit = |more: &str| {
         let keys = format!("mode: memory, params: {{cayenne_cdc_mem_tier_max_bytes: 3000000, {more}}}");
         let (spec, warnings) = read(&yaml("", "", &keys));
-        (spec.table_params()[settings::MEMORY_LIMIT].clone(), warnings.len())
+        (spec.table_params()[table_options::MEMORY_LIMIT].clone(), warnings.len())
     };
     assert_eq!([limit(""), limit("cayenne_memory_limit_mb: 9")], [("3".to_owned(), 0), ("9".to_owned(), 1)]);
 }

@@ -1,8 +1,9 @@
 //! What a `cdc:` dataset needs: no source describes its table, or can fill it again.
-use super::{dataset::DatasetSpec, settings::IN_MEMORY};
+use super::dataset::DatasetSpec;
 use crate::table::{
     fields::{KeyPath, Problems},
     source::remote::{RemoteKind, mapping},
+    table_options::IN_MEMORY,
 };
 
 impl DatasetSpec {

@@ -3,15 +3,14 @@ use std::collections::BTreeMap;
 
 use serde_norway::{Mapping, Value};
 
-pub use crate::table::table_options::{
-    CONFLICT_DETECTION, IN_MEMORY, INDEXES, MEMORY_LIMIT, SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, TIME_COLUMN,
-    UnsupportedTypeAction, check_param, check_table_option, index_list, is_of_snapshots, parse_indexes,
-};
 use crate::{
     store::{cold_tier, snapshot::SnapshotLocation},
     table::{
         fields::{KeyPath, Problems, kind, scalar},
-        table_options::{CLUSTER_BY, OptionSpec, TableOptions, durability, moot, snapshots::SnapshotPolicy},
+        table_options::{
+            CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, OptionSpec, SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, TableOptions,
+            check_param, durability, moot, snapshots::SnapshotPolicy,
+        },
     },
 };
 

@@ -1,6 +1,9 @@
 //! What a spec may say, and how each mistake is reported.
 use super::*;
-use crate::table::source::{FileFormat, Location, SourceSpec};
+use crate::table::{
+    source::{FileFormat, Location, SourceSpec},
+    table_options,
+};
 
 const SAMPLE: &str = include_str!("../../../../deploy/examples/cluster.yaml");
 
@@ -291,13 +294,13 @@ fn documents_that_are_no_spec_are_refused() {
 
 #[test]
 fn parameters_are_checked_one_by_one_for_sql() {
-    assert_eq!(settings::check_param("cayenne_target_file_size_mb", "64"), Ok(()));
-    assert!(settings::check_param("cayenne_delta_encoding", "11").is_err());
-    assert_eq!(settings::check_table_option("time_column", "at"), Ok(()));
-    assert!(settings::check_table_option("time_column", " ").is_err());
-    assert!(settings::check_table_option("sort_columns", ",").is_err());
-    assert!(settings::check_param("cayenne_target_file_size_mb", "0").is_err());
-    assert!(settings::check_param("colour", "red").is_err());
+    assert_eq!(table_options::check_param("cayenne_target_file_size_mb", "64"), Ok(()));
+    assert!(table_options::check_param("cayenne_delta_encoding", "11").is_err());
+    assert_eq!(table_options::check_table_option("time_column", "at"), Ok(()));
+    assert!(table_options::check_table_option("time_column", " ").is_err());
+    assert!(table_options::check_table_option("sort_columns", ",").is_err());
+    assert!(table_options::check_param("cayenne_target_file_size_mb", "0").is_err());
+    assert!(table_options::check_param("colour", "red").is_err());
 }
 
 #[test]

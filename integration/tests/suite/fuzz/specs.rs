@@ -6,6 +6,7 @@ use ancho_core::{
     duration,
     partition::{PartitionSpec, Partitioner, key},
     spec::{ClusterSpec, settings},
+    table_options,
 };
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 
@@ -78,7 +79,7 @@ fn table_options() {
     fuzz_text("options", &seeds, |text| {
         let options = text.lines().filter_map(|line| line.split_once('='));
         let options: BTreeMap<_, _> = options.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let refused = options.iter().filter(|(name, value)| settings::check_table_option(name, value).is_err());
+        let refused = options.iter().filter(|(name, value)| table_options::check_table_option(name, value).is_err());
         let snapshots = settings::snapshot_problem(&options, true);
         refused.count() + settings::contradictions(&options).len() + snapshots.iter().count() == 0
     });

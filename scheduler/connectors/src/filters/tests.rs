@@ -1,7 +1,7 @@
 //! The filters, evaluated on rows.
 use std::sync::Arc;
 
-use ancho_core::spec::{ClusterSpec, refresh::TimeFormat};
+use ancho_core::spec::{ClusterSpec, TimeFormat};
 use arrow::array::{ArrayRef, AsArray, Date32Array, Int32Array, Int64Array, RecordBatch, StringArray};
 use datafusion::{common::DFSchema, prelude::SessionContext};
 

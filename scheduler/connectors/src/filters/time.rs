@@ -4,7 +4,7 @@ use std::time::Duration;
 use ancho_core::{
     convert::type_name,
     error::{Error, Result},
-    spec::refresh::TimeFormat,
+    spec::TimeFormat,
     storable::is_text,
 };
 use ancho_semantics::functions::parse_time;

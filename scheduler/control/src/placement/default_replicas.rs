@@ -1,7 +1,7 @@
 //! The cluster's default for the option `replicas`. It is stored in a table's options, so a later default changes no table.
 use std::collections::BTreeMap;
 
-use ancho_core::{durability::REPLICAS, spec::settings::IN_MEMORY};
+use ancho_core::{durability::REPLICAS, table_options::IN_MEMORY};
 
 use crate::state::{ClusterState, Command, Dataset, TableName, definitions::is_pending_schema, is_internal_schema};
 

@@ -1,10 +1,7 @@
 //! What a dataset's spec says about the times of its refreshes.
 use std::time::Duration;
 
-use ancho_core::spec::{
-    DatasetSpec,
-    refresh::{ReadyState, Schedule},
-};
+use ancho_core::spec::{DatasetSpec, ReadyState, Schedule};
 use chrono::DateTime;
 use croner::Cron;
 

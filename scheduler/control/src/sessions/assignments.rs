@@ -6,7 +6,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
     schema::to_ipc,
-    spec::acceleration::{CHANGES_MODE, SNAPSHOT_MODE},
+    spec::{CHANGES_MODE, SNAPSHOT_MODE},
     table_options::{INDEXES, STREAMING_COMPACTION, index_list},
 };
 use ancho_proto::v1;

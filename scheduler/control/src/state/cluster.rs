@@ -7,8 +7,9 @@ use ancho_core::{
     partition::{PartitionKey, PartitionSpec},
     release::ClusterVersion,
     snapshot::Served,
-    spec::{SNAPSHOT_MODE, acceleration::CHANGES_MODE, settings::IN_MEMORY},
+    spec::{CHANGES_MODE, SNAPSHOT_MODE},
     sql_text::quoted_identifier,
+    table_options::IN_MEMORY,
 };
 use arrow::datatypes::SchemaRef;
 use serde::{Deserialize, Serialize};

@@ -6,7 +6,7 @@ use ancho_core::{
     error::Error,
     release::ClusterVersion,
     snapshot::policy::OnFailure,
-    spec::{DatasetSpec, Writes, acceleration::CHANGES_MODE},
+    spec::{CHANGES_MODE, DatasetSpec, Writes},
 };
 
 use super::{

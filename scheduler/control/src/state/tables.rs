@@ -5,8 +5,9 @@ use ancho_core::{
     error::{Condition, Error},
     ids::{ExecutorId, PartitionId, TableId},
     partition::{PartitionKey, PartitionSpec, Partitioner},
-    spec::{SNAPSHOT_MODE, settings::TIME_COLUMN},
+    spec::SNAPSHOT_MODE,
     storable::{is_key_type, is_time_type},
+    table_options::TIME_COLUMN,
 };
 
 use super::{

@@ -10,7 +10,7 @@ use ancho_core::{
     error::{Condition, Error, Result},
     ids::TableId,
     source::remote::RemoteKind,
-    spec::{DatasetSpec, refresh::ReadyState},
+    spec::{DatasetSpec, ReadyState},
     tree::Tree,
 };
 use ancho_macros::async_trait;

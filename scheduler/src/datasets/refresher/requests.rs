@@ -10,7 +10,7 @@ use ancho_control::{
 use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
-    spec::{DatasetSpec, refresh::RefreshSql},
+    spec::{DatasetSpec, RefreshSql},
 };
 use ancho_planner::options::PlanOptions;
 use serde_json::Value;

@@ -8,7 +8,7 @@ use ancho_control::{
 use ancho_core::{
     clock::now_ms,
     source::remote::kafka::{self, position::TopicPosition},
-    spec::{DatasetSpec, refresh::ReadyState},
+    spec::{DatasetSpec, ReadyState},
 };
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use serde_json::{Value, json};

@@ -8,7 +8,7 @@ use ancho_core::{
         Location,
         remote::{RemoteKind, mapping},
     },
-    spec::{DatasetSpec, Writes, refresh::ReadyState},
+    spec::{DatasetSpec, ReadyState, Writes},
 };
 use ancho_frontend::caller::Caller;
 use ancho_sources::changes::ChangeSource;

@@ -2,7 +2,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_control::state::{ClusterState, Dataset, TableName};
-use ancho_core::{error::Result, ids::TableId, spec::acceleration::CHANGES_MODE};
+use ancho_core::{error::Result, ids::TableId, spec::CHANGES_MODE};
 
 use super::{Streamed, remote_of};
 

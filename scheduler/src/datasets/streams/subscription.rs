@@ -12,7 +12,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     source::remote::{Remote, RemoteKind, postgres::wants_event_triggers},
-    spec::{CatalogSpec, DatasetSpec, acceleration::DISABLED_MODE},
+    spec::{CatalogSpec, DISABLED_MODE, DatasetSpec},
 };
 use ancho_sources::changes::ChangeSource;
 use tokio::{sync::Semaphore, time::sleep};

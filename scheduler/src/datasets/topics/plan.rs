@@ -12,7 +12,8 @@ use ancho_core::{
         Remote,
         kafka::{OFFSET, PARTITION, position::Range},
     },
-    spec::{DatasetSpec, settings::TIME_COLUMN},
+    spec::DatasetSpec,
+    table_options::TIME_COLUMN,
 };
 use ancho_planner::catalog::table::AnchoTable;
 use ancho_semantics::workarounds::functions::row_number;
