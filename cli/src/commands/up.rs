@@ -82,7 +82,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     scheduler_flags.extend(args.spread_rows.map(|rows| format!("--spread-rows={rows}")));
     scheduler_flags.extend(args.spread_size.map(|bytes| format!("--spread-size={bytes}")));
     scheduler_flags.extend(args.raise_cluster_version.then(|| local::RAISE_FLAG.to_owned()));
-    let started = local::up_with(&options, args.secure, &scheduler_flags, &[], &tell).await.map_err(report)?;
+    let started = local::up(&options, args.secure, &scheduler_flags, &[], &tell).await.map_err(report)?;
     if let Some((flag, _)) = scheduler_flags.first().and_then(|flag| flag.split_once('='))
         && started.cluster.schedulers.iter().any(|s| !started.started.contains(&s.name))
     {

@@ -44,12 +44,7 @@ pub use self::{
     start::{Started, UpOptions, up},
     stop::{How, Stopped, down, down_some},
 };
-pub(crate) use self::{
-    journals::wait_for_journals,
-    rotation::rotate_own_log,
-    start::{RAISE_FLAG, up_with},
-    upgrade::upgrade,
-};
+pub(crate) use self::{journals::wait_for_journals, rotation::rotate_own_log, start::RAISE_FLAG, upgrade::upgrade};
 
 /// Why a cluster did not start: with the end of the log of the process that is to blame.
 #[derive(Debug)]

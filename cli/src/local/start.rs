@@ -72,17 +72,12 @@ pub(super) struct Spawned {
 }
 
 /// Starts what does not run and waits until the cluster serves. On failure, what was started is stopped again,
-/// unless the cluster only waits for `ancho cluster restore`.
+/// unless the cluster only waits for `ancho cluster restore`. `secure` turns on TLS and authentication for good.
 ///
 /// # Errors
 /// A [`StartFailure`] with the end of a log when a process does not come up; other errors when the options contradict
 /// the directory, or files cannot be written.
-pub async fn up(options: &UpOptions, tell: &(dyn Fn(&str) + Sync)) -> anyhow::Result<Started> {
-    up_with(options, false, &[], &[], tell).await
-}
-
-/// [`up`], with further flags for the processes that it starts. `secure` turns on TLS and authentication for good.
-pub(crate) async fn up_with(
+pub async fn up(
     options: &UpOptions,
     secure: bool,
     scheduler_flags: &[String],
@@ -92,7 +87,7 @@ pub(crate) async fn up_with(
     up_on(&BTreeMap::new(), options, secure, scheduler_flags, executor_flags, tell).await
 }
 
-/// [`up_with`], where the nodes named in `hosts` run there instead of on the loopback address.
+/// [`up`], where the nodes named in `hosts` run there instead of on the loopback address.
 pub(crate) async fn up_on(
     hosts: &BTreeMap<String, Host>,
     options: &UpOptions,

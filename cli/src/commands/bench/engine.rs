@@ -63,7 +63,7 @@ impl SqlEngine for ClusterEngine {
 
     async fn restart_processes(&mut self) -> anyhow::Result<()> {
         local::down(&self.options.data_dir, false).await?;
-        local::up_with(&self.options, false, &[], &self.executor_flags, &|_: &str| {}).await.map_err(report)?;
+        local::up(&self.options, false, &[], &self.executor_flags, &|_: &str| {}).await.map_err(report)?;
         self.sql = FlightSqlEngine::from_channel(NAME, connection::channel(&self.url).await?);
         self.sql.run("SELECT 1").await.map(drop)
     }

@@ -290,7 +290,7 @@ async fn with_processes<T>(
     measure: impl AsyncFnOnce(String, Vec<PathBuf>) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let cluster_dir = options.data_dir.clone();
-    let started = local::up_with(options, false, scheduler_flags, executor_flags, &|_| {}).await.map_err(report)?;
+    let started = local::up(options, false, scheduler_flags, executor_flags, &|_| {}).await.map_err(report)?;
     let url = started.cluster.flight_urls.first().cloned().context("the cluster has no scheduler")?;
     let executor_dirs: Vec<PathBuf> = started.cluster.executors.iter().map(|e| cluster_dir.join(&e.name)).collect();
     let result = until_signal(measure(url, executor_dirs)).await;

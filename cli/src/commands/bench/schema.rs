@@ -60,7 +60,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         args.executors
     );
     // Policies need users, and so authentication.
-    let started = local::up_with(&up, true, &[], &[], &|_| {}).await.map_err(report)?;
+    let started = local::up(&up, true, &[], &[], &|_| {}).await.map_err(report)?;
     let result = until_signal(async { measure(&args, started.cluster.access()?).await }).await;
     let stopped = stop_cluster(&up.data_dir, result.is_err()).await;
     let findings = result?;

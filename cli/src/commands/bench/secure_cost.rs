@@ -34,7 +34,7 @@ pub(super) async fn run(
     let measure = async {
         let mut engines = Vec::new();
         for (name, up, is_secure) in [("secure", &secure, true), ("plain", &plain, false)] {
-            let started = local::up_with(up, is_secure, &[], &[], &|_| {}).await.map_err(report)?;
+            let started = local::up(up, is_secure, &[], &[], &|_| {}).await.map_err(report)?;
             engines.push(loaded_engine(name, started.cluster.access()?, data, buckets).await?);
         }
         let outcome = suite.run(data, Workload::Tpch, &mut engines, options).await?;

@@ -114,7 +114,7 @@ impl Host for Processes {
             options.data_dir.as_mut_os_string().push(format!("-{}", self.started));
         }
         self.running.push(options.data_dir.clone());
-        let up = local::up_with(&options, false, &shape.scheduler_flags, &shape.executor_flags, &|_| {}).await;
+        let up = local::up(&options, false, &shape.scheduler_flags, &shape.executor_flags, &|_| {}).await;
         let cluster = up.map_err(report)?.cluster;
         let url = cluster.flight_urls.first().cloned().context("the cluster has no scheduler")?;
         let executor_dirs = cluster.executors.iter().map(|executor| options.data_dir.join(&executor.name)).collect();

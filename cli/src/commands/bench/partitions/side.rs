@@ -71,7 +71,7 @@ impl Side {
             }
             Operation::Restart => {
                 local::down(&self.options.data_dir, false).await?;
-                local::up(&self.options, &|_| {}).await?;
+                local::up(&self.options, false, &[], &[], &|_| {}).await?;
                 self.sql = FlightSqlEngine::connect("ancho", &self.url).await?;
                 wait(&self.url, |status| status.unassigned() == 0).await?;
                 self.query().await

@@ -274,7 +274,7 @@ impl Loaded {
         let travelled = "SELECT sum(bytes * epoch) FROM system.partitions";
         let before = numbers(&mut self.sql, travelled).await?[0];
         self.options.executors *= 2;
-        local::up(&self.options, &|_| {}).await?;
+        local::up(&self.options, false, &[], &[], &|_| {}).await?;
         wait(&mut self.connection, Duration::from_millis(500), "all executors have their share", |status| {
             status.moves.is_empty() && status.up_executors().all(|e| e.partitions > 0)
         })

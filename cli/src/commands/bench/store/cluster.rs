@@ -116,7 +116,7 @@ impl Running {
     /// Starts further executors, and waits until each has half of an even share by `weight` and no copy is under way.
     pub(super) async fn grow_to(&mut self, executors: usize, weight: fn(&ExecutorStatus) -> u64) -> anyhow::Result<()> {
         self.options.executors = executors;
-        local::up_with(&self.options, false, &[], &self.executor_flags, &|_| {}).await.map_err(report)?;
+        local::up(&self.options, false, &[], &self.executor_flags, &|_| {}).await.map_err(report)?;
         self.wait("all executors have their share", |status| {
             let all: u64 = status.up_executors().map(weight).sum();
             let partitions: u64 = status.tables.iter().map(|table| table.partitions).sum();
