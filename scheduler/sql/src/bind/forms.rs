@@ -6,7 +6,7 @@ use ancho_core::{
 };
 use ancho_semantics::{
     functions::{attempt, dates::Unit, json},
-    workarounds::{correlated::has_subquery, sort_keys::COLUMN_OR},
+    workarounds::correlated::has_subquery,
 };
 use datafusion::{
     common::TableReference,
@@ -82,11 +82,6 @@ impl Binder<'_> {
             ast::Expr::Cast { .. } => cast_as_call(written)
                 .filter(|(name, _)| self.session.scalar_functions().contains_key(name))
                 .map(|(name, operand)| function(&name, vec![operand])),
-            ast::Expr::BinaryOp { left, op: BinaryOperator::Custom(name), right } if name == COLUMN_OR => {
-                let is_input = |name: &ast::Ident| scope.columns.iter().any(|own| own.name == folded(name));
-                let is_column = matches!(&**left, ast::Expr::Identifier(name) if is_input(name));
-                Some(ast::Expr::clone(if is_column { left } else { right }))
-            }
             ast::Expr::BinaryOp { left, op, right }
                 if self.is_postgresql() && [left, right].iter().any(|own| matches!(***own, ast::Expr::Function(_))) =>
             {
