@@ -55,10 +55,10 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::DropTable { names, .. } => {
             names.iter().map(|name| on(Privilege::Drop, name)).collect::<Result<_>>()?
         }
-        Statement::AlterTable(alter) => match (alter.index(), alter.new_name()) {
-            (Some(statement), _) => of_index(statement, state),
-            (None, Some(to)) => to_rename(&alter.target()?, &object_name(to)?),
-            (None, None) => {
+        Statement::Index(statement) => of_index(statement, state),
+        Statement::AlterTable(alter) => match alter.new_name() {
+            Some(to) => to_rename(&alter.target()?, &object_name(to)?),
+            None => {
                 let name = alter.target()?;
                 let read = alter.adds_constraint().then(|| Need::Table(Privilege::Select, name.clone()));
                 [Need::Table(Privilege::Alter, name.clone()), Need::Redefine(name)].into_iter().chain(read).collect()
@@ -108,9 +108,11 @@ pub(super) fn event(statement: &Statement) -> Option<&'static str> {
         | Statement::Optimize { .. }
         | Statement::Analyze { .. } => None,
         Statement::Copy(copy) => copy.loaded_table().is_none().then_some("export"),
-        Statement::CreateTable(_) | Statement::DropTable { .. } | Statement::AlterTable(_) | Statement::Catalog(_) => {
-            Some(DDL)
-        }
+        Statement::CreateTable(_)
+        | Statement::DropTable { .. }
+        | Statement::AlterTable(_)
+        | Statement::Index(_)
+        | Statement::Catalog(_) => Some(DDL),
         Statement::DiscardPending(_) | Statement::Function(_) | Statement::Object(_) | Statement::Policy(_) => {
             Some(DDL)
         }

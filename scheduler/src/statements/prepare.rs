@@ -138,6 +138,7 @@ impl StatementContext {
             | Statement::Workload(_)
             | Statement::Function(_)
             | Statement::Object(_)
+            | Statement::Index(_)
             | Statement::AlterTable(_) => (Arc::clone(&none), none),
         };
         let parameters = match statement {

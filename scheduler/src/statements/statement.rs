@@ -92,6 +92,8 @@ pub enum Statement {
     Policy(Box<super::policies::PolicyStatement>),
     /// `ALTER TABLE`.
     AlterTable(Box<AlterTable>),
+    /// About indexes.
+    Index(Box<IndexStatement>),
     /// `CREATE`, `PIN` and `UNPIN SNAPSHOT`; `RESTORE`, `UNDROP`, `PURGE` and their retention.
     Snapshot(SnapshotStatement),
     /// `CREATE`, `ALTER` and `DROP USER`, `CREATE` and `DROP API KEY`.
@@ -135,7 +137,7 @@ impl Statement {
         if matches!(text.verb(), Verb::Create | Verb::Alter | Verb::AlterMaterialized | Verb::Comment)
             && let Some(statement) = IndexStatement::parse(text, names)?
         {
-            return Ok(Self::AlterTable(Box::new(AlterTable::of_index(statement))));
+            return Ok(Self::Index(Box::new(statement)));
         }
         if let Some(statement) = OwnerStatement::parse(text, names)? {
             return Ok(statement);
@@ -310,9 +312,9 @@ impl Statement {
                 let span = alter.operations.last().map_or(Span::empty(), Spanned::span);
                 Ok(Self::AlterTable(Box::new(AlterTable::parse(alter).map_err(|error| error.at(span))?)))
             }
-            Sql::CreateIndex(index) => Ok(Self::AlterTable(Box::new(AlterTable::create_index(index)?))),
+            Sql::CreateIndex(index) => Ok(Self::Index(Box::new(IndexStatement::create(&index)?))),
             Sql::Drop { object_type: ast::ObjectType::Index, if_exists, names, table: None, .. } => {
-                Ok(Self::AlterTable(Box::new(AlterTable::of_index(IndexStatement::drop(&names, if_exists)?))))
+                Ok(Self::Index(Box::new(IndexStatement::drop(&names, if_exists)?)))
             }
             Sql::OptimizeTable {
                 name,
@@ -391,6 +393,7 @@ impl Statement {
             | Self::Optimize { .. }
             | Self::Analyze { .. }
             | Self::AlterTable(_)
+            | Self::Index(_)
             | Self::Grant(_)
             | Self::Role(_)
             | Self::Policy(_)

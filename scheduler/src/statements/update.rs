@@ -175,6 +175,10 @@ impl StatementContext {
                 let run = async |engine: Self| statement.run(&engine, caller).await;
                 self.at_once(statement.name(), run).await
             }
+            Statement::Index(statement) => {
+                let run = async |engine: Self| Box::pin(statement.run(&engine, caller)).await;
+                self.undoable("ALTER TABLE", run).await
+            }
             Statement::AlterTable(alter) => {
                 let change = async |engine: Self| {
                     let state = engine.state().await?;

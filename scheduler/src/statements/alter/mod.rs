@@ -94,25 +94,8 @@ impl AlterTable {
         Ok(Self { name: alter.name, if_exists: alter.if_exists, actions, columns, sets_schema: false })
     }
 
-    /// Sorts out what is supported of `CREATE [UNIQUE] INDEX [name] ON t (a, b)`.
-    ///
-    /// # Errors
-    /// `Unsupported`, saying what is supported instead.
-    pub fn create_index(index: ast::CreateIndex) -> Result<Self> {
-        IndexStatement::create(&index).map(Self::of_index)
-    }
-
     fn single(name: ObjectName, if_exists: bool, action: Action) -> Self {
         Self { name, if_exists, actions: vec![action], columns: Vec::new(), sets_schema: false }
-    }
-
-    pub(super) fn of_index(statement: IndexStatement) -> Self {
-        Self::single(ObjectName(Vec::new()), false, Action::Index(Box::new(statement)))
-    }
-
-    /// The statement about indexes that it stands for. No other method but `run` applies to one.
-    pub(crate) fn index(&self) -> Option<&IndexStatement> {
-        if let [Action::Index(statement)] = self.actions.as_slice() { Some(statement) } else { None }
     }
 
     /// The forms with `PARTITION BY`, which sqlparser does not read.
@@ -164,9 +147,6 @@ impl AlterTable {
     /// # Errors
     /// `NotFound`, `AlreadyExists` or `Invalid`, naming table and column; `Unavailable` while a partition has no serving owner.
     pub async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
-        if let Some(statement) = self.index() {
-            return statement.run(engine, caller).boxed().await;
-        }
         let (name, state) = (self.target()?, engine.state().await?);
         if let Some(to) = self.new_name() {
             let (to, if_exists) = (object_name(to)?, self.if_exists);

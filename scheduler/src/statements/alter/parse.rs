@@ -19,7 +19,7 @@ use crate::statements::{
         identity::{self, Alteration},
         options,
     },
-    indexes::{IndexStatement, tuning::Tuning},
+    indexes::tuning::Tuning,
     partition_by::PartitionBy,
     positions,
     roles::parse::RoleSpec,
@@ -86,8 +86,6 @@ pub(super) enum Action {
     SetOptions(Vec<SqlOption>),
     ClusterBy(Vec<ast::Expr>),
     PartitionBy(PartitionBy),
-    /// A statement about indexes, which `indexes` runs. Released programs know those as an `AlterTable`.
-    Index(Box<IndexStatement>),
 }
 
 /// `ADD COLUMN`, with the keys taken out of its definition.

@@ -42,7 +42,7 @@ use crate::context::StatementContext;
 const MAX_CREATE_BYTES: usize = 16 << 10;
 
 #[derive(Debug, Clone)]
-pub(crate) enum IndexStatement {
+pub enum IndexStatement {
     Create(Box<CreateIndex>),
     /// The same change of each index.
     Change {

@@ -54,6 +54,7 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("COPY u FROM 'DIR/t.csv'", Write, Succeeds),
     ("REVOKE READ FILES FROM PUBLIC", Admin, Succeeds),
     ("ALTER TABLE u ADD COLUMN b INT", Write, Succeeds),
+    ("CREATE INDEX u_b ON u (b)", Write, Succeeds),
     ("ALTER TABLE u CLUSTER BY (b)", Write, Succeeds),
     ("ALTER TABLE u PARTITION BY ()", Write, Succeeds),
     ("OPTIMIZE TABLE u", Write, Succeeds),
