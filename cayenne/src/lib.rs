@@ -109,7 +109,6 @@ pub use options::metastore::MetastoreTuning;
 pub use partition::garbage::GarbageReport;
 
 pub use file::encoder_memory::open_file_bytes;
-pub use file::late_timestamps::has_late_timestamps;
 pub use file::tail::LARGEST_TAIL_FILE;
 pub use format::row_id::{FILE_COLUMN, ROW_COLUMN};
 pub use options::tuning::Tuning;

@@ -1,13 +1,10 @@
-//! What the session has learned of the cluster: its version, and where its schedulers are.
+//! What the session has learned of the cluster: its ID, and where its schedulers are.
 use std::sync::Arc;
 
 use ancho_core::{
-    error::Result,
     node_calls::{NodeCalls, decode, encode},
     probe::LEADER_CALL,
-    release::ClusterVersion,
 };
-use arrow::array::RecordBatch;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
@@ -15,7 +12,6 @@ use tokio::sync::watch;
 #[derive(Debug, Default)]
 pub(crate) struct KnownCluster {
     id: RwLock<Option<String>>,
-    version: RwLock<ClusterVersion>,
     schedulers: RwLock<Vec<String>>,
     /// The last scheduler that announced its election.
     elected: watch::Sender<String>,
@@ -29,15 +25,6 @@ impl KnownCluster {
 
     pub(crate) fn set_id(&self, id: &str) {
         *self.id.write() = Some(id.to_owned());
-    }
-
-    /// Version 1 until a leader reports another. It arrives before any assignment that depends on it.
-    pub(crate) fn version(&self) -> ClusterVersion {
-        *self.version.read()
-    }
-
-    pub(crate) fn set_version(&self, version: ClusterVersion) {
-        *self.version.write() = version;
     }
 
     /// Addresses of the schedulers, in the order in which to try them.
@@ -74,20 +61,5 @@ impl KnownCluster {
             }
         }
         std::future::pending().await
-    }
-
-    /// Refuses rows whose files a node of this cluster version could not read.
-    pub(crate) fn check_storable(&self, rows: &RecordBatch) -> Result<()> {
-        let version = self.version();
-        // Any date could always be stored.
-        let mut times =
-            rows.columns().iter().filter(|column| *column.data_type() != arrow::datatypes::DataType::Date32);
-        if version < ClusterVersion::V3 && times.any(|column| ancho_core::calendar::infinity::occurs_in(column)) {
-            return version.require(ClusterVersion::V3, "storing an infinite timestamp");
-        }
-        if version < ClusterVersion::V2 && cayenne::has_late_timestamps(rows) {
-            return version.require(ClusterVersion::V2, "storing a timestamp after 9999-12-30 22:00");
-        }
-        Ok(())
     }
 }

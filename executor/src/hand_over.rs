@@ -6,7 +6,6 @@ use ancho_core::{
     ids::ExecutorId,
     node_calls::{self, decode, encode},
     probe::HAND_OVER_CALL,
-    release::ClusterVersion,
 };
 use ancho_exec::plan::channels::Channels;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -31,9 +30,6 @@ pub(crate) struct HandOver<'a> {
 impl HandOver<'_> {
     /// Says that the executor stops. Returns whether it has partitions for executors that stay.
     pub(crate) async fn announce(&self) -> bool {
-        if self.cluster.version() < ClusterVersion::V4 {
-            return false;
-        }
         let end = Instant::now() + GATHERING;
         while self.ask(false).await {
             if Instant::now() >= end {

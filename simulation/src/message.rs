@@ -62,9 +62,7 @@ pub enum Down {
     Welcome,
     /// A beat was heard, by a leader that a majority confirms.
     Ack(u64),
-    /// What to hold.
-    Assignments(Arc<v1::Assignments>),
-    /// What changed in that. All that the leader's state assigns comes along, only to be compared with the outcome.
+    /// What changed in the assignments. All that the leader's state assigns comes along, only to be compared with the outcome.
     Changes(Arc<v1::AssignmentChanges>, Arc<v1::Assignments>),
     /// Somebody else leads.
     NotLeader(Option<usize>),

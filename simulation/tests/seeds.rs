@@ -31,7 +31,6 @@ const SITUATIONS: &[&str] = &[
     "live primary dropped",
     "live follower dropped",
     "commit with mixed releases",
-    "command of a later version",
     "refused upgrade",
     "hand-over",
     "give-back",

@@ -27,8 +27,6 @@ pub(crate) struct FileContext {
     pub(crate) large_files_kept: RwLock<Option<std::time::Instant>>,
     /// Compaction runs only when it is asked for.
     pub(crate) keeps_files: AtomicBool,
-    /// New files may have [hidden columns](crate::format::json_index).
-    pub(crate) json_paths: AtomicBool,
     /// Of all data files in memory.
     pub(crate) resident_bytes: Arc<AtomicU64>,
     crashed: AtomicBool,
@@ -54,7 +52,6 @@ impl FileContext {
             vacuum: RwLock::default(),
             large_files_kept: RwLock::default(),
             keeps_files: AtomicBool::new(false),
-            json_paths: AtomicBool::new(false),
             resident_bytes,
             crashed: AtomicBool::new(false),
             lock,
@@ -83,10 +80,6 @@ impl FileContext {
                 Err(Error::Failpoint(step))
             }
         }
-    }
-
-    pub(crate) fn stores_json_paths(&self) -> bool {
-        self.json_paths.load(Ordering::Relaxed)
     }
 
     pub(crate) fn in_memory(&self) -> bool {

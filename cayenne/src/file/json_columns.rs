@@ -70,7 +70,7 @@ impl JsonColumns {
         charged: Option<&Arc<dyn MemoryPool>>,
     ) -> Option<Self> {
         let has_json = schema.logical.fields().iter().any(|field| is_json(field));
-        (has_json && context.stores_json_paths()).then(|| Self {
+        has_json.then(|| Self {
             schema: Arc::clone(schema),
             held: Vec::new(),
             documents: None,

@@ -18,11 +18,6 @@ use crate::schema::adapt::adapt;
 use crate::schema::table_schema::relabel;
 use crate::stats::DataSummary;
 
-/// Whether the rows have a timestamp after 9999-12-30 22:00. Release 0.1.0 cannot read the files that hold one.
-pub fn has_late_timestamps(rows: &RecordBatch) -> bool {
-    rows.columns().iter().any(beyond_vortex)
-}
-
 /// The columns of a file whose timestamps are stored as integers. Intervals always are: see [`intervals`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct IntegerColumns(BTreeSet<usize>);

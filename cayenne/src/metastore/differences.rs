@@ -118,7 +118,7 @@ impl Metastore {
             let (name, rows) = (&file.name, vector.rows());
             let is_small = |difference: &DeletionVector| (1..rows - difference.rows()).contains(&difference.rows());
             let difference = change.differences.get(&file.id);
-            let difference = difference.filter(|difference| change.stores_differences && is_small(difference));
+            let difference = difference.filter(|difference| is_small(difference));
             let encoded = match difference {
                 Some(difference) => difference.encode(&label(name, rows)),
                 None => vector.encode(name),

@@ -3,7 +3,6 @@
 use std::num::NonZeroUsize;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::execute_stream;
@@ -35,18 +34,13 @@ const FILTER_SHARE: u64 = 8;
 const SMALL_FILTER: u64 = 64 << 10;
 
 impl Partition {
-    /// From now on, large files have [`stored_metadata`](Self::stored_metadata). Release 0.2.0 would not purge it.
-    pub fn describe_uploads(&self) {
-        self.inner.describes_uploads.store(true, Ordering::Relaxed);
-    }
-
     /// What to store beside a data file of any version or staged write, once that is uploaded. `None` if there is
     /// nothing to store.
     ///
     /// # Errors
     /// Those of reading the file.
     pub async fn stored_metadata(&self, file: Uuid) -> Result<Option<Vec<u8>>> {
-        let file = self.inner.known_file(file).filter(|_| self.inner.describes_uploads.load(Ordering::Relaxed));
+        let file = self.inner.known_file(file);
         let Some(file) = file.filter(|file| file.summary.bytes > LARGEST_TAIL_FILE && !file.in_tail) else {
             return Ok(None);
         };

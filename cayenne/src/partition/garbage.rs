@@ -74,12 +74,6 @@ impl Partition {
         .await
     }
 
-    /// From now on, a new deletion vector is stored as its difference from the previous. Release 0.2.0 cannot open the
-    /// partition after that.
-    pub fn store_vector_differences(&self) {
-        self.inner.state.lock().stores_differences = true;
-    }
-
     /// Ends the grace period of the superseded versions that have a file, and of those before them. Answers whether the file
     /// is gone: the current version or a pin keeps it.
     ///

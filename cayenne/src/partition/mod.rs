@@ -85,8 +85,6 @@ pub(crate) struct Inner {
     pub(crate) disk_cache: std::sync::OnceLock<Arc<disk_cache::DiskCache>>,
     /// The files that are being evicted, and where to.
     pub(crate) evicting: Mutex<Vec<Weak<(Uuid, StoreFolder)>>>,
-    /// Uploads come with [metadata](Partition::stored_metadata).
-    pub(crate) describes_uploads: AtomicBool,
     /// Objects that a failed commit may have recorded.
     pub(crate) maybe_cold: Mutex<Vec<crate::file::cold::Cold>>,
     /// Called when files were replaced, with the metastore locked.
@@ -272,7 +270,6 @@ impl Partition {
                 corrupt_cold: Mutex::default(),
                 cold_tier: Mutex::default(),
                 evicting: Mutex::default(),
-                describes_uploads: AtomicBool::new(false),
                 disk_cache: std::sync::OnceLock::new(),
                 maybe_cold: Mutex::default(),
                 on_replaced: std::sync::OnceLock::new(),

@@ -1,7 +1,6 @@
 //! Exchanging the options of an open partition.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use crate::error::Result;
 use crate::lookup_index::definition;
@@ -39,11 +38,6 @@ impl Partition {
     /// Sets how appending writes that begin from now on are encoded. Stored files stay as they are.
     pub fn set_delta_encoding(&self, encoding: DeltaEncoding) {
         *self.inner.delta_encoding.write() = encoding;
-    }
-
-    /// From now on, new files that are not small store the frequent paths of `JSON` columns as columns too.
-    pub fn store_json_paths(&self) {
-        self.inner.json_paths.store(true, Ordering::Relaxed);
     }
 
     /// Sets when the metastore shrinks, from the next garbage collection on.

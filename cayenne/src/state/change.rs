@@ -34,8 +34,6 @@ pub(crate) struct Change {
     pub(crate) vectors: Vec<(Arc<DataFile>, Arc<DeletionVector>)>,
     /// What those add to the vectors that they supersede, where that is known.
     pub(crate) differences: Deletes,
-    /// Whether the metastore may store these instead.
-    pub(crate) stores_differences: bool,
     /// What a reader sees then.
     pub(crate) view: VersionView,
 }
@@ -246,8 +244,7 @@ impl State {
             summarize(&files, schema.columns())
         };
         let view = VersionView { version, generation, schema, files, summary: Arc::new(summary), private: false };
-        let (differences, stores_differences) = (Deletes::new(), self.stores_differences);
-        Change { removed, added, sequence, vectors, differences, stores_differences, view }
+        Change { removed, added, sequence, vectors, differences: Deletes::new(), view }
     }
 
     /// Follows the commit of a publication.

@@ -222,8 +222,6 @@ pub(crate) struct State {
     pub(crate) writing: HashSet<Uuid>,
     pub(crate) moved: moved::MovedRows,
     carriers: carry::Carriers,
-    /// Whether the metastore may store deletion vectors as differences.
-    pub(crate) stores_differences: bool,
     current: VersionView,
     /// Making a view again visits every retained file.
     recent: VecDeque<VersionView>,
@@ -309,7 +307,6 @@ impl State {
             writing: HashSet::new(),
             moved: moved::MovedRows::default(),
             carriers: carry::Carriers::default(),
-            stores_differences: false,
             current,
             recent: VecDeque::new(),
             expiring: Expendable::default(),

@@ -403,7 +403,6 @@ async fn t13_a_column_whose_encoder_dies_takes_the_whole_write_with_it() {
 
 /// Version 2 deletes ten rows, and each later one a single row. Every other version, the older ones expire.
 async fn delete_one_by_one(partition: &Partition) -> cayenne::Result<()> {
-    partition.store_vector_differences();
     for version in partition.version() + 1..=6 {
         let write_id = Uuid::new_v4();
         stage_update(partition, write_id, |id| id < version as i64 + 8, None).await?;

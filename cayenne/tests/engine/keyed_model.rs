@@ -189,9 +189,7 @@ impl World {
     }
 
     fn partition(&self) -> Partition {
-        let partition = self.partition.clone().unwrap();
-        partition.store_vector_differences();
-        partition
+        self.partition.clone().unwrap()
     }
 
     fn path(&self) -> std::path::PathBuf {

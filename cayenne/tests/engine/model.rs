@@ -183,9 +183,7 @@ impl World {
     }
 
     fn partition(&self) -> Partition {
-        let partition = self.partition.clone().unwrap();
-        partition.store_vector_differences();
-        partition
+        self.partition.clone().unwrap()
     }
 
     /// New rows; now and then more than fit into a block or a file.

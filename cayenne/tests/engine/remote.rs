@@ -55,7 +55,6 @@ impl Store {
 
     /// The large files of the current version that it does not have.
     async fn upload(&self, partition: &Partition) {
-        partition.describe_uploads();
         let pin = partition.pin(None).unwrap();
         for file in pin.export().await.unwrap().files.into_iter().filter(|file| self.get(file.id).is_err()) {
             if let Some(metadata) = partition.stored_metadata(file.id).await.unwrap() {

@@ -28,11 +28,8 @@ fn expected(version: u64) -> Vec<i64> {
     (0..ROWS).filter(|id| !is_deleted(*id, version)).collect()
 }
 
-async fn filled(dir: &Path, as_differences: bool) -> Partition {
+async fn filled(dir: &Path) -> Partition {
     let partition = create(dir, numbers_schema());
-    if as_differences {
-        partition.store_vector_differences();
-    }
     put(&partition, WriteMode::Append, &[numbers(0, ROWS)]).await;
     for version in 2..=NEWEST {
         delete(&partition, |id| is_deleted(id, version)).await;
@@ -99,22 +96,20 @@ async fn check_versions(partition: &Partition) {
 }
 
 #[tokio::test]
-async fn superseded_vectors_take_little_room_once_that_is_allowed() {
-    for (as_differences, format, copies) in [(false, 3, 10), (true, 5, 1)] {
-        let home = TempDir::new().unwrap();
-        let partition = reopen(filled(&home.path().join("p"), as_differences).await);
-        assert_eq!(stored(partition.dir()), (format, copies));
-        check_versions(&partition).await;
-        for version in [2, 5, NEWEST] {
-            check_copy(&partition, version).await;
-        }
+async fn superseded_vectors_take_little_room() {
+    let home = TempDir::new().unwrap();
+    let partition = reopen(filled(&home.path().join("p")).await);
+    assert_eq!(stored(partition.dir()), (5, 1));
+    check_versions(&partition).await;
+    for version in [2, 5, NEWEST] {
+        check_copy(&partition, version).await;
     }
 }
 
 #[tokio::test]
 async fn a_vector_is_stored_whole_only_when_its_base_expires() {
     let dir = TempDir::new().unwrap();
-    let partition = filled(dir.path(), true).await;
+    let partition = filled(dir.path()).await;
     assert_eq!(whole(dir.path()), [2]);
     assert_eq!(expire_but(&partition, &[4, 5, 8]).await.unwrap(), 7);
     assert_eq!(whole(dir.path()), [4, 8, 12]);
@@ -126,7 +121,7 @@ async fn a_vector_is_stored_whole_only_when_its_base_expires() {
 
 #[tokio::test]
 async fn a_damaged_base_expires_without_harm() {
-    let beginning = Beginning::new(async |dir: &Path| filled(dir, true).await).await;
+    let beginning = Beginning::new(async |dir: &Path| filled(dir).await).await;
     for damage in [
         "UPDATE deletion_vectors SET sha256 = zeroblob(32) WHERE added_generation = 2",
         "DELETE FROM deletion_vectors WHERE added_generation <= 7",
@@ -145,7 +140,7 @@ async fn a_damaged_base_expires_without_harm() {
 #[tokio::test]
 async fn an_expiry_that_was_rolled_back_is_repeated() {
     let dir = TempDir::new().unwrap();
-    let partition = filled(dir.path(), true).await;
+    let partition = filled(dir.path()).await;
     let refuse = "CREATE TRIGGER refuse BEFORE UPDATE ON deletion_vectors BEGIN SELECT RAISE(ABORT, 'full'); END";
     metastore(dir.path()).execute_batch(refuse).unwrap();
     expire_but(&partition, &[2]).await.unwrap_err();
@@ -166,7 +161,7 @@ fn open_with_failing_expiry(dir: &Path) -> (Partition, Arc<At>) {
 
 #[tokio::test]
 async fn the_versions_of_a_failed_expiry_go_with_the_next_one() {
-    let beginning = Beginning::new(async |dir: &Path| filled(dir, true).await).await;
+    let beginning = Beginning::new(async |dir: &Path| filled(dir).await).await;
     // The next one drops the base of their vectors, or their file.
     for (overwrites, vectors, rows) in [(false, 10, expected(NEWEST)), (true, 0, vec![0, 1, 2])] {
         let home = TempDir::new().unwrap();
@@ -190,7 +185,7 @@ async fn the_versions_of_a_failed_expiry_go_with_the_next_one() {
 
 #[tokio::test]
 async fn a_damaged_difference_is_repaired_or_refused() {
-    let beginning = Beginning::new(async |dir: &Path| filled(dir, true).await).await;
+    let beginning = Beginning::new(async |dir: &Path| filled(dir).await).await;
     for damage in [
         "DELETE FROM deletion_vectors WHERE added_generation = 2",
         "DELETE FROM deletion_vectors WHERE added_generation = 6",
@@ -216,7 +211,7 @@ async fn a_damaged_difference_is_repaired_or_refused() {
 
 #[tokio::test]
 async fn a_missing_base_is_found_even_if_its_expiry_has_failed() {
-    let beginning = Beginning::new(async |dir: &Path| filled(dir, true).await).await;
+    let beginning = Beginning::new(async |dir: &Path| filled(dir).await).await;
     for base in [2, 6] {
         let home = TempDir::new().unwrap();
         let dir = home.path().join("p");
@@ -240,7 +235,7 @@ async fn a_missing_base_is_found_even_if_its_expiry_has_failed() {
 #[tokio::test]
 async fn a_log_that_outgrows_the_data_is_cut_unless_its_limit_is_set_and_the_versions_stay() {
     let dir = TempDir::new().unwrap();
-    let partition = filled(dir.path(), true).await;
+    let partition = filled(dir.path()).await;
     let log_bytes = || fs::metadata(dir.path().join("partition.db-wal")).unwrap().len();
     let collect = async |metastore: MetastoreTuning| {
         partition.tune(Tuning { metastore, ..partition.tuning().as_ref().clone() }).unwrap();
@@ -260,7 +255,7 @@ async fn the_stored_fixture_of_forward_differences_opens() {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/forward_differences");
     if !fixture.exists() && std::env::var("ANCHO_UPDATE_GOLDEN").is_ok_and(|value| value == "1") {
         let first = home.path().join("first");
-        filled(&first, true).await.close();
+        filled(&first).await.close();
         copy_directory(&first, &fixture);
     }
     let dir = home.path().join("p");

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use cayenne::{FileSource, ManifestFile, ManifestRun, PartitionManifest, transfer::RemoteSource};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
-use tonic::{Code, transport::Channel};
+use tonic::transport::Channel;
 
 use super::Hot;
 use super::copies::CopyWanted;
@@ -85,18 +85,12 @@ impl Peer {
         Ok((json, Self { client, export_id, throttle: None, fetched: AtomicU64::new(0), remote: None }))
     }
 
-    /// Asks which of these partitions have other files there. Of a release that cannot tell, all of them.
+    /// Asks which of these partitions have other files there.
     pub(crate) async fn compare(channels: &Channels, url: &str, partitions: &[FollowedFiles]) -> Result<Vec<u64>> {
         let mut client = TransferClient::new(channels.get(url)?);
         let silent = |_| Error::unavailable(format!("executor {url} does not answer"));
         let request = CompareRequest { partitions: partitions.to_vec() };
-        match timeout(PATIENCE, client.compare(request)).await.map_err(silent)? {
-            Ok(reply) => Ok(reply.into_inner().partition_ids),
-            Err(status) if status.code() == Code::Unimplemented => {
-                Ok(partitions.iter().map(|files| files.partition_id).collect())
-            }
-            Err(status) => Err(status.into()),
-        }
+        Ok(timeout(PATIENCE, client.compare(request)).await.map_err(silent)??.into_inner().partition_ids)
     }
 
     /// Asks an owner which files it has read lately.

@@ -64,12 +64,6 @@ pub struct Assigned {
 }
 
 impl Assigned {
-    /// Takes in a whole set, as a leader of an older release sends each time.
-    pub fn replace(&mut self, assignments: proto::Assignments) {
-        self.tables.clear();
-        self.set(assignments.state_index, assignments.partitions, None);
-    }
-
     /// Takes in complete changes.
     ///
     /// # Errors

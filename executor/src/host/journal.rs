@@ -15,10 +15,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::PartitionHost;
-use crate::{
-    ids::write_id,
-    snapshots::{Background, Packer, Prepared, Uploader},
-};
+use crate::snapshots::{Background, Packer, Prepared, Uploader};
 
 /// Partitions of one call that are worked on at a time.
 const PARTS_AT_ONCE: usize = 16;
@@ -112,26 +109,5 @@ impl PartitionHost {
                 uploader.prepare_if_due(era, &part.writes, background(with_indexes)).await
             }
         }
-    }
-
-    /// Brings a sealed write into the journal, and answers once it is there. For clusters below version 4.
-    ///
-    /// # Errors
-    /// As [`export_staged`](Self::export_staged); `Unavailable` where the store does not answer.
-    pub(crate) async fn journal(&self, request: proto::JournalRequest) -> Result<proto::JournalReply> {
-        let proto::JournalRequest { epoch, location, folder, least_version, .. } = request;
-        let (id, write) = (PartitionId(request.partition_id), write_id(&request.write_id)?);
-        let (assignment, _) = self.writable(id, epoch, None).await?;
-        let committed = assignment.snapshot.filter(|stored| stored.location == location && stored.folder == folder);
-        let uploader = Uploader {
-            journal: self.journal_of(id)?,
-            partition: self.reached(id, epoch, least_version, None).await?,
-            store: self.snapshots().store(&location)?,
-            committed: committed.and_then(|stored| self.snapshots().trusted(stored.manifest.as_ref())),
-            location,
-            folder,
-        };
-        let (manifest, files) = self.export_staged(id, epoch, write).await?;
-        uploader.append(write, &manifest.without_cold_files(), &files, least_version).await
     }
 }

@@ -42,10 +42,6 @@ impl PartitionHost {
                 self.try_again(&slot).await;
             }
             let Ok(partition) = slot.partition() else { continue };
-            // No assignment changes when the cluster is finalized.
-            if let Some(table) = slot.table() {
-                self.settings.apply(&partition, table, self.cluster.version());
-            }
             if let Err(error) = partition.collect_garbage(SystemTime::now()).await {
                 warn!(place = %slot.place(), %error, "cannot remove superseded versions");
             }

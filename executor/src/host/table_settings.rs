@@ -6,7 +6,6 @@ use std::{
 
 use ancho_core::{
     ids::TableId,
-    release::ClusterVersion,
     table_options::{AutoVacuum, COPIES_FILES, TableOptions},
 };
 use ancho_proto::v1 as proto;
@@ -71,18 +70,12 @@ impl KnownSettings {
     }
 
     /// Applies the options that are no part of [`cayenne::Tuning`].
-    pub(super) fn apply(&self, partition: &Partition, table: TableId, version: ClusterVersion) {
+    pub(super) fn apply(&self, partition: &Partition, table: TableId) {
         let options = self.options(table);
         partition.set_delta_encoding(delta_encoding(&options));
         partition.set_vacuum(vacuum(&options));
-        if version >= ClusterVersion::V4 {
-            partition.describe_uploads();
-            partition.store_json_paths();
-        }
         partition.keep_files(self.0.lock().get(&table).is_some_and(|known| known.params.contains_key(COPIES_FILES)));
-        // Before that version, the option that turns it off is refused.
-        let reorders = options.reorders && version >= ClusterVersion::V4;
-        partition.set_reordering(reorders, options.sort_is_inferred && options.cluster_by.is_empty());
+        partition.set_reordering(options.reorders, options.sort_is_inferred && options.cluster_by.is_empty());
     }
 
     /// Logs what is in force, once for each table and again when its parameters change.

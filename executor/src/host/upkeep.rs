@@ -4,7 +4,6 @@ use std::time::Instant;
 use ancho_core::{
     error::{Error, Result},
     ids::PartitionId,
-    release::ClusterVersion,
 };
 use cayenne::{CompactionReport, CompactionStats, Partition, RowOrder};
 use futures::future::join_all;
@@ -29,7 +28,7 @@ impl PartitionHost {
             // How rows are laid down is no reason to keep them from anybody.
             warn!(place = %assignment.place(), %error, "parameters of the table are not in force");
         }
-        self.settings.apply(partition, assignment.table_id, self.cluster.version());
+        self.settings.apply(partition, assignment.table_id);
         self.settings.log(partition, assignment);
         self.note_follower(partition);
         if let Some(runner) = self.compaction.read().as_ref() {
@@ -77,11 +76,6 @@ impl PartitionHost {
 
     /// Something was published in a partition.
     pub(super) fn note_written(&self, partition: &Partition) {
-        // Here and not with the assignment, which need not change when the cluster is finalized.
-        if self.cluster.version() >= ClusterVersion::V4 {
-            partition.store_vector_differences();
-            partition.store_json_paths();
-        }
         self.aggregates.written(partition);
         self.note_follower(partition);
         if let Some(runner) = self.compaction.read().as_ref() {

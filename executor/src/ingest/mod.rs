@@ -37,7 +37,6 @@ use ancho_core::{
     ids::{PartitionId, WriteId},
     rpc::EXPECTED_CLUSTERING,
 };
-use ancho_exec::plan::changes::KeyRule;
 use ancho_proto::v1::{
     self as proto,
     executor_server::{Executor as ExecutorService, ExecutorServer},
@@ -218,12 +217,6 @@ impl ExecutorService for Ingest {
         Ok(Response::new(self.stage_stream(inbound).await.map_err(|e| self.host.excuse(e))?))
     }
 
-    async fn seal(&self, request: Request<proto::SealRequest>) -> Result<Response<proto::SealReply>, Status> {
-        let this = self.clone();
-        let sealing = async move { this.seal_write(request.into_inner(), KeyRule::LastArrival, Vec::new()).await };
-        Ok(Response::new(run_to_end("sealing", sealing).await?.map_err(|e| self.host.excuse(e))?))
-    }
-
     async fn prepare(&self, request: Request<proto::PrepareRequest>) -> Result<Response<proto::SealReply>, Status> {
         let this = self.clone();
         let preparing = async move { this.prepare_write(request.into_inner()).await };
@@ -238,13 +231,6 @@ impl ExecutorService for Ingest {
         let staging = async move { this.replicate_part(request.into_inner()).await };
         run_to_end("replicating", staging).await?.map_err(|e| self.host.excuse(e))?;
         Ok(Response::new(proto::ReplicateReply { incarnation: self.incarnation.to_string() }))
-    }
-
-    async fn journal(&self, request: Request<proto::JournalRequest>) -> Result<Response<proto::JournalReply>, Status> {
-        let this = self.clone();
-        // A checkpoint that outlasts one write's timeout is finished for the next.
-        let uploading = async move { this.host.journal(request.into_inner()).await };
-        Ok(Response::new(run_to_end("journaling", uploading).await?.map_err(|e| self.host.excuse(e))?))
     }
 
     async fn rebase(&self, request: Request<proto::RebaseRequest>) -> Result<Response<proto::RebaseReply>, Status> {

@@ -150,7 +150,7 @@ impl PartWriter {
         Ok(())
     }
 
-    /// Deletes the rows of these names, or from cluster version 3 on those with these keys.
+    /// Deletes the rows of these names, or those with these keys.
     pub(super) fn delete(&mut self, names: &RecordBatch) -> Result<()> {
         if names.column_by_name(cayenne::FILE_COLUMN).is_none() {
             self.deleted_keys += names.num_rows() as u64;

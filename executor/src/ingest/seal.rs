@@ -1,4 +1,4 @@
-//! `Seal` and `Prepare`: the end of a write's rows. What is held must be exactly what was sent.
+//! `Prepare`: the end of a write's rows. What is held must be exactly what was sent.
 use std::sync::Arc;
 
 use ancho_core::{
@@ -167,7 +167,7 @@ fn only_appends(part: &proto::SealPartition) -> bool {
     part.expected_deletes == 0 && !part.overwrite && part.within.is_none()
 }
 
-/// The write that a statement absorbs, followed from cluster version 3 on by those of its transaction's savepoints.
+/// The write that a statement absorbs, followed by those of its transaction's savepoints.
 pub(super) fn earlier_writes(part: &proto::SealPartition) -> Result<Vec<WriteId>> {
     part.within.iter().flat_map(|within| within.over.split_whitespace()).map(write_id).collect()
 }

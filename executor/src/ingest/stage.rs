@@ -143,7 +143,6 @@ impl Ingest {
             if count == 0 {
                 continue;
             }
-            self.host.cluster().check_storable(&rows)?;
             let update = UpdateForm::of(rows.schema_ref().fields());
             let (taken, received) = if batch.deletes {
                 (route.feed.delete(rows).await, Received { rows: 0, deletes: count })

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ancho_core::release::{ClusterVersion, Release};
 use ancho_core::{error::Error as CommonError, rpc};
 use ancho_proto::v1::{
     self as proto, scheduler_client::SchedulerClient, session_down::Body as Down, session_up::Body as Up,
@@ -33,7 +34,7 @@ const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
 const REPORT_PAUSE: Duration = Duration::from_millis(5);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(4);
-/// A leader of release 0.1.0 sends all assignments in one message, each with its schema.
+/// Largest message from the leader. The history of a large cluster comes in one.
 const MAX_MESSAGE: usize = 256 << 20;
 
 /// Why a connection ended.
@@ -220,18 +221,16 @@ impl Session {
                 self.informed(&info);
                 None
             }
-            Some(Down::Assignments(assignments)) => self.hand_on(assignments.state_index, |assigned| {
-                assigned.replace(assignments);
-                Ok(())
-            }),
-            Some(Down::AssignmentChanges(piece)) => {
-                beats.reporter.allow_changes();
-                match beats.pieces.join(piece) {
-                    Ok(Some(changes)) => self.hand_on(changes.state_index, |assigned| assigned.change(changes)),
-                    Ok(None) => None,
-                    Err(error) => Some(Ended::Lost(error.message)),
-                }
+            // Only release 0.1.0 sends these. Its leader admits executors of every release.
+            Some(Down::Assignments(_)) => {
+                let fits = Release::current().cluster_versions.check("this executor", ClusterVersion::V1);
+                fits.err().map(|error| Ended::Refused(Error::Refused(error.message)))
             }
+            Some(Down::AssignmentChanges(piece)) => match beats.pieces.join(piece) {
+                Ok(Some(changes)) => self.hand_on(changes.state_index, |assigned| assigned.change(changes)),
+                Ok(None) => None,
+                Err(error) => Some(Ended::Lost(error.message)),
+            },
             Some(Down::Lineage(json)) => self.take_lineage(&json),
             Some(Down::NotLeader(other)) => Some(Ended::NotLeader(other.leader_url)),
             Some(Down::Refused(reason)) => Some(Ended::Refused(Error::Refused(reason))),

@@ -6,7 +6,7 @@
 //! messages on.
 //!
 //! ```text
-//!   connect ─► Hello ─► Welcome ─► Assignments … ─┐
+//!   connect ─► Hello ─► Welcome ─► assignments … ─┐
 //!      ▲                  │  Beat ──────► Ack     │  lease = time of sending + TTL
 //!      └── lost, silent, not the leader ◄─────────┘
 //! ```
@@ -21,7 +21,6 @@ use std::{
     time::Duration,
 };
 
-use ancho_core::release::{ClusterVersion, Release};
 use ancho_proto::v1 as proto;
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -216,17 +215,9 @@ impl Session {
         self.links.cluster.set_schedulers(self.urls.starting_with(leader));
     }
 
-    /// The leader reported the cluster version and the current schedulers.
+    /// The leader reported the current schedulers.
     fn informed(&mut self, info: &proto::ClusterInfo) {
-        self.links.cluster.set_version(ClusterVersion(info.cluster_version));
         let leader = self.links.status.borrow().scheduler.clone().unwrap_or_default();
         self.learn_schedulers(&leader, &info.scheduler_urls);
-    }
-
-    /// A leader of release 0.1.0 admits every executor, so the executor checks too.
-    fn check_release(&self) -> Result<()> {
-        let executor = format!("executor {} at {}", self.hello.executor_id, self.hello.url);
-        let checked = Release::current().cluster_versions.check(&executor, self.links.cluster.version());
-        checked.map_err(|error| Error::Refused(error.message))
     }
 }

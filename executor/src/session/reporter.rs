@@ -7,23 +7,16 @@ use ancho_proto::v1::{self as proto, session_up::Body as Up};
 #[derive(Debug, Default)]
 pub struct Reporter {
     sequence: u64,
-    /// The leader understands heartbeats that have only changes.
-    sends_changes: bool,
     /// Epoch by partition, and the hindrances, as the leader has them.
     loaded: BTreeMap<u64, u64>,
     hindered: Vec<proto::Hindrance>,
 }
 
 impl Reporter {
-    /// The leader has sent changes of assignments, so it takes changes too.
-    pub fn allow_changes(&mut self) {
-        self.sends_changes = true;
-    }
-
     /// Whether the next heartbeat lists all partitions, changed or not.
     #[must_use]
     pub fn needs_all(&self) -> bool {
-        !self.sends_changes || self.sequence == 0
+        self.sequence == 0
     }
 
     /// The number of the last heartbeat.
@@ -74,19 +67,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_that_takes_changes_gets_them() {
+    fn only_the_first_heartbeat_is_whole() {
         let mut reporter = Reporter::default();
-        for _ in 0..2 {
-            let sent = reporter.report(serving(0..1000), false, true);
-            assert!(matches!(sent, Some(Up::Beat(beat)) if beat.loaded.len() == 1000));
-        }
-        reporter.allow_changes();
+        let sent = reporter.report(serving(0..1000), false, true);
+        assert!(matches!(sent, Some(Up::Beat(beat)) if beat.loaded.len() == 1000));
         assert_eq!(reporter.report(serving(0..1000), false, false), None);
         let changes = |sequence, added, unloaded| {
             let beat = Some(proto::Beat { sequence, ..serving(added) });
             Some(Up::BeatChanges(proto::BeatChanges { beat, unloaded, same_hindrances: true }))
         };
-        assert_eq!(reporter.report(serving(0..0), true, true), changes(3, 0..0, vec![]));
-        assert_eq!(reporter.report(serving(1..1001), false, false), changes(4, 1000..1001, vec![0]));
+        assert_eq!(reporter.report(serving(0..0), true, true), changes(2, 0..0, vec![]));
+        assert_eq!(reporter.report(serving(1..1001), false, false), changes(3, 1000..1001, vec![0]));
     }
 }

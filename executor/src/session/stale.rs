@@ -29,9 +29,6 @@ impl Session {
 
     /// Hands assignments of a revision to the host, or releases the lease.
     pub(super) fn hand_on(&self, revision: u64, change: impl FnOnce(&mut Assigned) -> Result<()>) -> Option<Ended> {
-        if let Err(error) = self.check_release() {
-            return Some(Ended::Refused(error));
-        }
         if self.links.seen.verdict(&self.lineage, revision) == Verdict::Stale {
             self.links.lease.end();
             return Some(Ended::Stale);

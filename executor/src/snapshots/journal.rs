@@ -5,7 +5,7 @@
 //! otherwise the next is made when the journal has grown, or when the leader asks for one that is due.
 //!
 //! * `known` – what the store has, and when a checkpoint is due; pure
-//! * `prepare` – a partition's share of a pack; `packer`: the pack. Below cluster version 4, everything is an object of its own
+//! * `prepare` – a partition's share of a pack; `packer`: the pack
 //! * `repair` – finds a file in the packs of a journal
 mod known;
 mod packer;
@@ -20,20 +20,17 @@ use std::{
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    ids::WriteId,
     snapshot::{
-        SnapshotStore, StoredObject, names,
+        SnapshotStore, StoredObject,
         pack::{self, Addresses},
     },
 };
-use ancho_proto::v1 as proto;
 use bytes::Bytes;
 use cayenne::{FileSource, ManifestFile, Partition, PartitionManifest, PinnedVersion, StagedManifest};
-use futures::future::try_join3;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use self::known::{Checkpoint, Contents, Known};
+use self::known::{Contents, Known};
 pub(crate) use self::{
     packer::{Packer, Prepared},
     prepare::Background,
@@ -77,60 +74,8 @@ pub(crate) struct Uploader {
 }
 
 impl Uploader {
-    /// Uploads a sealed write, and a checkpoint from which it can be replayed, without a pack.
-    pub(crate) async fn append(
-        self,
-        write: WriteId,
-        manifest: &StagedManifest,
-        files: &dyn FileSource,
-        least_version: u64,
-    ) -> Result<proto::JournalReply> {
-        let (checkpoint, object, ()) = try_join3(
-            self.checkpoint_for(manifest, least_version),
-            self.put(names::journal_write(&self.folder, write), manifest.encode().map_err(not_exported)?),
-            self.put_files(files, manifest.files.iter().collect()),
-        )
-        .await?;
-        self.known(|known| known.add_written(manifest.files.iter().map(|file| file.id)));
-        if self.known(|known| known.claim_checkpoint(manifest.version)) {
-            tokio::spawn(async move {
-                if let Err(error) = self.checkpoint().await {
-                    tracing::warn!(folder = self.folder, %error, "a journal grows until a checkpoint can be made");
-                }
-            });
-        }
-        Ok(proto::JournalReply {
-            checkpoint: Some((&checkpoint.manifest).into()),
-            version: checkpoint.contents.version,
-            generation: checkpoint.generation,
-            write: Some((&object).into()),
-        })
-    }
-
     fn known<T>(&self, look: impl FnOnce(&mut Known) -> T) -> T {
         self.journal.at(&self.location, look)
-    }
-
-    async fn checkpoint_for(&self, write: &StagedManifest, least_version: u64) -> Result<Arc<Checkpoint>> {
-        match self.known(|known| known.suiting(write, least_version)) {
-            Some(checkpoint) => Ok(checkpoint),
-            None => self.checkpoint().await,
-        }
-    }
-
-    /// Uploads the current version.
-    async fn checkpoint(&self) -> Result<Arc<Checkpoint>> {
-        let begun = Instant::now();
-        let pin = self.partition.pin(None).map_err(not_exported)?;
-        let manifest = pin.export().await.map_err(not_exported)?.without_cold_files();
-        self.read_recorded().await?;
-        self.put_missing(&pin, manifest.files.iter().collect(), None).await?;
-        let key = names::checkpoint(&self.folder, Uuid::now_v7());
-        let object = self.put(key, manifest.encode().map_err(not_exported)?).await?;
-        let contents = Arc::new(contents_of(&object, &manifest, &Addresses::new()));
-        let made = Arc::new(Checkpoint { manifest: object, generation: manifest.generation, contents, begun });
-        self.known(|known| known.add_checkpoint(&made));
-        Ok(made)
     }
 
     /// Learns what the committed checkpoint names. If that is damaged, all files are uploaded again.
@@ -178,13 +123,6 @@ impl Uploader {
             }
             read => read.map(Some),
         }
-    }
-
-    async fn put(&self, key: String, json: Vec<u8>) -> Result<StoredObject> {
-        let object = StoredObject::of(key, &json);
-        self.store.write(&object.key, json.into()).await?;
-        metrics::counter!(metric::JOURNAL_BYTES).increment(object.bytes);
-        Ok(object)
     }
 
     /// Uploads those of a checkpoint's files that the journal's folder lacks. In the `background`, they wait for their turn.

@@ -57,7 +57,8 @@ async fn seal(node: &Node, write: WriteId, rows: u64, deletes: u64) -> Result<pr
     };
     let request =
         proto::SealRequest { write_id: write.to_string(), table_id: TABLE, partitions: vec![part], schema_version: 0 };
-    Ok(node.client.clone().seal(request).await?.into_inner().partitions.remove(0))
+    let request = proto::PrepareRequest { seal: Some(request), ..Default::default() };
+    Ok(node.client.clone().prepare(request).await?.into_inner().partitions.remove(0))
 }
 
 async fn rebase(node: &Node, write: WriteId, version: u64, made_by: WriteId) -> Result<u64, Error> {

@@ -220,7 +220,8 @@ impl Node {
             })
             .collect();
         let request = proto::SealRequest { write_id: write.to_string(), table_id: TABLE, partitions, schema_version };
-        let reply = self.client.clone().seal(request).await?.into_inner();
+        let request = proto::PrepareRequest { seal: Some(request), ..Default::default() };
+        let reply = self.client.clone().prepare(request).await?.into_inner();
         assert_eq!(reply.incarnation, "start-1");
         Ok(reply.partitions)
     }

@@ -53,10 +53,16 @@ impl Voice {
         self.said.lock().iter().filter_map(hello).collect()
     }
 
-    fn last_loaded(&self) -> Vec<(u64, u64, u64)> {
+    /// All that was reported as loaded, in order.
+    fn loaded(&self) -> Vec<(u64, u64, u64)> {
         let said = self.said.lock();
-        let beat = said.iter().rev().find_map(|up| if let Up::Beat(beat) = up { Some(beat) } else { None });
-        beat.map_or_else(Vec::new, |b| b.loaded.iter().map(|l| (l.partition_id, l.epoch, l.version)).collect())
+        let beats = said.iter().filter_map(|up| match up {
+            Up::Beat(beat) => Some(beat),
+            Up::BeatChanges(changes) => changes.beat.as_ref(),
+            _ => None,
+        });
+        let loaded = beats.flat_map(|beat| &beat.loaded).map(|l| (l.partition_id, l.epoch, l.version));
+        Vec::from_iter(std::collections::BTreeSet::from_iter(loaded))
     }
 }
 
@@ -144,10 +150,20 @@ async fn an_executor_finds_the_leader_and_holds_what_it_is_told() {
         (handle.id().0.clone(), handle.url().into(), "".into())
     );
 
-    let set =
-        proto::Assignments { state_index: 3, partitions: vec![assignment(1, 1, 0, &[]), assignment(2, 4, 0, &[])] };
-    leader.tell(Down::Assignments(set)).await;
-    eventually("report", || leader.last_loaded() == [(1, 1, 0), (2, 4, 0)]).await;
+    let proto::Assignment { table_id, table, schema, params, primary_key, schema_version, .. } =
+        assignment(1, 1, 0, &[]);
+    let change =
+        |id, epoch| proto::PartitionChange { assignment: Some(assignment(id, epoch, 0, &[])), known_commits: 0 };
+    let set = proto::AssignmentChanges {
+        state_index: 3,
+        sequence: 1,
+        whole: true,
+        tables: vec![proto::AssignedTable { table_id, table, schema, params, primary_key, schema_version }],
+        partitions: vec![change(1, 1), change(2, 4)],
+        ..Default::default()
+    };
+    leader.tell(Down::AssignmentChanges(set)).await;
+    eventually("report", || leader.loaded() == [(1, 1, 0), (2, 4, 0)]).await;
     assert!(handle.host().lease().is_held());
 
     // A leader that falls silent is left, and the lease ends by itself.
@@ -170,7 +186,10 @@ async fn an_executor_finds_the_leader_and_holds_what_it_is_told() {
     let handle = executor(dir.path(), &[&leader_url]).await;
     assert_eq!(handle.partitions().len(), 2);
     eventually("session", || handle.host().lease().is_held()).await;
-    handle.shutdown().await;
+    // As a leader of release 0.1.0 does.
+    leader.tell(Down::Assignments(proto::Assignments::default())).await;
+    let refused = handle.wait().await.unwrap_err().to_string();
+    assert!(refused.contains("the cluster is at version 1; stop all nodes"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

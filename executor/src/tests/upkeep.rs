@@ -1,7 +1,7 @@
 //! Compaction, parameters that change, and changes of columns, as assignments bring them.
 use std::collections::BTreeSet;
 
-use ancho_core::{alter::ColumnChange, error::ErrorKind, release::ClusterVersion, storable};
+use ancho_core::{alter::ColumnChange, error::ErrorKind, storable};
 use arrow::datatypes::{DataType, Field, IntervalUnit, TimeUnit};
 
 use super::*;
@@ -54,23 +54,6 @@ async fn small_writes_are_compacted_soon_and_versions_stay() {
     let refused = node.client.clone().compact(proto::CompactRequest { partitions: vec![other_epoch] }).await;
     assert_eq!(Error::from(refused.unwrap_err()).kind, ErrorKind::StaleRoute);
     assert_eq!(node.keys(&[(1, 1, 7, None)]).await.unwrap(), (10..80).collect::<Vec<i64>>());
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn partitions_choose_no_order_until_the_cluster_is_finalized() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path()).await;
-    node.host.cluster().set_version(ClusterVersion::V3);
-    node.assign(1, vec![with_params("{}")]).await;
-    let write_id = Some(put(&node, 1, 0..33_000).await);
-    let wanted = ScanPartition { partition: PartitionId(1), epoch: 1, version: 1, write_id, staged: None };
-    let pin = node.host.pin(&wanted).await.unwrap();
-    let key = [pin.schema().field(0).name().clone()];
-    for (version, weighs_scans) in [(ClusterVersion::V3, false), (ClusterVersion::V4, true)] {
-        node.host.cluster().set_version(version);
-        node.host.sweep().await;
-        assert_eq!(pin.partition().note_scans(&key, &[], 1_000), weighs_scans, "{version:?}");
-    }
 }
 
 /// As the schedulers tell of a change of columns.

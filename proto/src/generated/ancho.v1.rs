@@ -1414,39 +1414,6 @@ pub struct ReplicateReply {
     pub incarnation: ::prost::alloc::string::String,
 }
 #[allow(clippy::all)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct JournalRequest {
-    #[prost(string, tag = "1")]
-    pub write_id: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "2")]
-    pub partition_id: u64,
-    #[prost(uint64, tag = "3")]
-    pub epoch: u64,
-    /// As in `UploadSnapshotRequest`.
-    #[prost(string, tag = "4")]
-    pub location: ::prost::alloc::string::String,
-    /// The folder of the partition's journal there.
-    #[prost(string, tag = "5")]
-    pub folder: ::prost::alloc::string::String,
-    /// The checkpoint must be of this version or a later one.
-    #[prost(uint64, tag = "6")]
-    pub least_version: u64,
-}
-#[allow(clippy::all)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct JournalReply {
-    /// The manifest of a version, that version, and the state of its files.
-    #[prost(message, optional, tag = "1")]
-    pub checkpoint: ::core::option::Option<StoredObject>,
-    #[prost(uint64, tag = "2")]
-    pub version: u64,
-    #[prost(uint64, tag = "3")]
-    pub generation: u64,
-    /// The manifest of the write.
-    #[prost(message, optional, tag = "4")]
-    pub write: ::core::option::Option<StoredObject>,
-}
-#[allow(clippy::all)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RebaseRequest {
     #[prost(string, tag = "1")]
@@ -1769,26 +1736,7 @@ pub mod executor_client {
             req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Executor", "Stage"));
             self.inner.client_streaming(req, path, codec).await
         }
-        /// Ends one partition's part of a write: verified and durable when it answers.
-        pub async fn seal(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SealRequest>,
-        ) -> std::result::Result<tonic::Response<super::SealReply>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/ancho.v1.Executor/Seal");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Executor", "Seal"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// As `Seal`, after it has published what is committed and staged the rows that come along. From cluster version 2 on.
+        /// Publishes what is committed, stages the rows that come along, and seals a write: verified and durable when it answers.
         pub async fn prepare(
             &mut self,
             request: impl tonic::IntoRequest<super::PrepareRequest>,
@@ -1829,27 +1777,6 @@ pub mod executor_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("ancho.v1.Executor", "Replicate"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Has the primary bring a sealed part into an object store, with a checkpoint from which it can be replayed.
-        pub async fn journal(
-            &mut self,
-            request: impl tonic::IntoRequest<super::JournalRequest>,
-        ) -> std::result::Result<tonic::Response<super::JournalReply>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/ancho.v1.Executor/Journal",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Executor", "Journal"));
             self.inner.unary(req, path, codec).await
         }
         /// Checks sealed parts that delete rows against commits that came between. A part that deletes a row which another
@@ -2018,12 +1945,7 @@ pub mod executor_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::StageRequest>>,
         ) -> std::result::Result<tonic::Response<super::StageReply>, tonic::Status>;
-        /// Ends one partition's part of a write: verified and durable when it answers.
-        async fn seal(
-            &self,
-            request: tonic::Request<super::SealRequest>,
-        ) -> std::result::Result<tonic::Response<super::SealReply>, tonic::Status>;
-        /// As `Seal`, after it has published what is committed and staged the rows that come along. From cluster version 2 on.
+        /// Publishes what is committed, stages the rows that come along, and seals a write: verified and durable when it answers.
         async fn prepare(
             &self,
             request: tonic::Request<super::PrepareRequest>,
@@ -2033,11 +1955,6 @@ pub mod executor_server {
             &self,
             request: tonic::Request<super::ReplicateRequest>,
         ) -> std::result::Result<tonic::Response<super::ReplicateReply>, tonic::Status>;
-        /// Has the primary bring a sealed part into an object store, with a checkpoint from which it can be replayed.
-        async fn journal(
-            &self,
-            request: tonic::Request<super::JournalRequest>,
-        ) -> std::result::Result<tonic::Response<super::JournalReply>, tonic::Status>;
         /// Checks sealed parts that delete rows against commits that came between. A part that deletes a row which another
         /// write has changed is refused as a conflict.
         async fn rebase(
@@ -2201,49 +2118,6 @@ pub mod executor_server {
                     };
                     Box::pin(fut)
                 }
-                "/ancho.v1.Executor/Seal" => {
-                    #[allow(non_camel_case_types)]
-                    struct SealSvc<T: Executor>(pub Arc<T>);
-                    impl<T: Executor> tonic::server::UnaryService<super::SealRequest>
-                    for SealSvc<T> {
-                        type Response = super::SealReply;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SealRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Executor>::seal(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SealSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
                 "/ancho.v1.Executor/Prepare" => {
                     #[allow(non_camel_case_types)]
                     struct PrepareSvc<T: Executor>(pub Arc<T>);
@@ -2317,49 +2191,6 @@ pub mod executor_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReplicateSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/ancho.v1.Executor/Journal" => {
-                    #[allow(non_camel_case_types)]
-                    struct JournalSvc<T: Executor>(pub Arc<T>);
-                    impl<T: Executor> tonic::server::UnaryService<super::JournalRequest>
-                    for JournalSvc<T> {
-                        type Response = super::JournalReply;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::JournalRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Executor>::journal(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = JournalSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

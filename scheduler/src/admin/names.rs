@@ -10,7 +10,6 @@ use ancho_core::{
     error::Result,
     node_calls::{self, decode},
     probe::NAME_CALL,
-    release::ClusterVersion,
 };
 use ancho_exec::plan::channels::Channels;
 use bytes::Bytes;
@@ -39,9 +38,6 @@ pub(crate) async fn record(node: RaftNode, channels: Channels) {
     let mut answered = BTreeSet::<String>::new();
     loop {
         let state = wakeups.next().await;
-        if state.cluster_version() < ClusterVersion::V3 {
-            continue;
-        }
         let before = std::mem::take(&mut answered);
         let executors: Vec<&Executor> = state.live_executors().collect();
         for executor in executors {

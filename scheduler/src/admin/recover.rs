@@ -12,7 +12,6 @@ use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
     partition::{PartitionKey, PartitionSpec},
-    release::ClusterVersion,
     snapshot::{names, policy::OPTIONS},
     table_options::SPREAD,
 };
@@ -353,9 +352,7 @@ async fn load(
     // Rows that predate a constraint are better than none.
     params.remove(ancho_control::state::CONSTRAINTS);
     params.insert(DURABILITY.to_owned(), table.durability().as_str().to_owned());
-    if engine.node().state().cluster_version() >= ClusterVersion::V3 {
-        params.insert(SPREAD.to_owned(), "off".to_owned());
-    }
+    params.insert(SPREAD.to_owned(), "off".to_owned());
     let alike =
         new_table(table.name.recovered(), Arc::clone(&table.schema.0), Vec::new(), table.primary_key.clone(), params)?;
     let is_wanted = |partition: &&Partition| scope.covers(&partition.key);

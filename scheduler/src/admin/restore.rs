@@ -18,7 +18,6 @@ use ancho_core::{
     identity::Role,
     ids::PartitionId,
     recovery::{Inventory, Seen},
-    release::ClusterVersion,
     rpc,
     snapshot::{SnapshotLocation, SnapshotStore},
 };
@@ -86,7 +85,6 @@ pub(super) async fn restore(engine: &StatementContext, body: &[u8]) -> Result<Va
     moved::check(engine, &wanted).await?;
     let node = engine.node();
     let state = node.linearizable().await?;
-    state.require(ClusterVersion::V2, "`ancho cluster restore`")?;
     let found = find_catalog(&state, &wanted).await?;
     // Read again, so that it includes whatever this cluster had saved by the time of the listing.
     let state = node.linearizable().await?;
@@ -99,9 +97,6 @@ pub(super) async fn restore(engine: &StatementContext, body: &[u8]) -> Result<Va
             return Err(Error::invalid(format!("{location} holds a copy of another store; name it with --from")));
         }
         let becomes_copy = is_moved && !wanted.take_over;
-        if becomes_copy {
-            state.require(ClusterVersion::V3, "a restore from a copy of the store without --take-over")?;
-        }
         relocation = moved::relocation(&wanted, &stored, location, becomes_copy)?;
         is_copy = becomes_copy || stored.is_copy();
         catalog = Some(stored);

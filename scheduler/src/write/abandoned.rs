@@ -14,7 +14,6 @@ use ancho_core::{
     holds::{DISCARD_CALL, PREPARED_CALL, PreparedWrite},
     ids::WriteId,
     node_calls::{self, NodeCalls, decode, encode},
-    release::ClusterVersion,
 };
 use ancho_exec::plan::write::WriteTarget;
 use bytes::Bytes;
@@ -83,9 +82,7 @@ pub(crate) async fn run(writer: Writer) {
     let mut unclaimed = Unclaimed::default();
     loop {
         tokio::time::sleep(INTERVAL).await;
-        if writer.node.state().cluster_version() >= ClusterVersion::V3
-            && let Err(error) = Box::pin(round(&writer, &mut unclaimed)).await
-        {
+        if let Err(error) = Box::pin(round(&writer, &mut unclaimed)).await {
             tracing::debug!(%error, "abandoned writes stay until the next round");
         }
     }

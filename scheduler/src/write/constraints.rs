@@ -9,7 +9,6 @@ use ancho_core::{
     compute::workload::Workload,
     dialect::SqlDialect,
     error::{Condition, Error, ErrorKind, Result},
-    release::ClusterVersion,
 };
 use ancho_exec::plan::row_checks::{KeyList, RowChecks};
 use ancho_planner::{
@@ -243,10 +242,8 @@ async fn find_violation(
 
 impl Guard {
     /// Whether the tasks of a plan can do its work on rows of these columns.
-    pub(super) fn can_delegate(&self, columns: &Schema, version: ClusterVersion) -> bool {
-        // Older executors cannot read a staged overwrite.
-        (self.seen.is_empty() || version >= ClusterVersion::V3)
-            && self.generator.as_ref().is_none_or(|(generator, _)| !generator.has_identities())
+    pub(super) fn can_delegate(&self, columns: &Schema) -> bool {
+        self.generator.as_ref().is_none_or(|(generator, _)| !generator.has_identities())
             && self.entries.is_none()
             && self.checks.can_be_sent(columns)
     }

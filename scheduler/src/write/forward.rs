@@ -12,7 +12,6 @@ use ancho_control::state::{ClusterState, Table};
 use ancho_core::{
     error::{Error, Result},
     ids::PartitionId,
-    release::ClusterVersion,
 };
 use ancho_exec::plan::{
     forward::{ForwardedChunk, request},
@@ -101,10 +100,9 @@ pub(super) fn pays_off(
 ) -> bool {
     let splits_batches = !table.partition_spec.expressions.is_empty() && !table.partition_spec.is_numbered();
     matches!(kind, WriteKind::Append | WriteKind::Fill)
-        && state.cluster_version() >= ClusterVersion::V3
         && executors(state).len() >= MIN_EXECUTORS
         && (splits_batches || guard.is_some() || fitting.parses_strings(given))
-        && guard.is_none_or(|guard| guard.can_delegate(&table.schema.0, state.cluster_version()))
+        && guard.is_none_or(|guard| guard.can_delegate(&table.schema.0))
 }
 
 /// A chunk, and the call to its executor if it has one.

@@ -14,7 +14,6 @@ use ancho_control::{
 use ancho_core::{
     ids::TableId,
     partition::{PartitionSpec, auto::Window},
-    release::ClusterVersion,
 };
 use ancho_exec::plan::{changes::WriteForm, write::WriteTarget};
 use ancho_frontend::split::encoded_bytes;
@@ -42,9 +41,8 @@ struct Write {
 
 impl Write {
     /// `None` unless it only adds rows to a table that may have numbered partitions.
-    fn of(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -> Option<Self> {
+    fn of(table: &Table, kind: WriteKind<'_>) -> Option<Self> {
         let applies = kind.form() == WriteForm::Rows
-            && state.cluster_version() >= ClusterVersion::V4
             && table.primary_key.is_empty()
             && table.partition_spec.declared().is_empty()
             // Unique values are verified in the layout that the write has read.
@@ -76,7 +74,7 @@ impl Writer {
         (state, table, kind): (&ClusterState, &Table, WriteKind<'_>),
         rows: &LogicalPlan,
     ) -> Option<PartitionSpec> {
-        let write = Write::of(state, table, kind)?;
+        let write = Write::of(table, kind)?;
         let size = size::of_plan(rows);
         // A write that is refused changes nothing.
         if size.rows == 0 || super::target(state, table, kind).is_err() {
@@ -93,7 +91,7 @@ impl Writer {
         target: Arc<WriteTarget>,
         rows: SendableRecordBatchStream,
     ) -> (Self, Arc<WriteTarget>, SendableRecordBatchStream) {
-        let Some(write) = Write::of(state, table, kind) else { return (self.clone(), target, rows) };
+        let Some(write) = Write::of(table, kind) else { return (self.clone(), target, rows) };
         let target = routed_by(target, Some(&self.routing(state, table, write)));
         let grown = Arc::new(OnceLock::new());
         let (schema, start) = (rows.schema(), (self.clone(), Arc::clone(&grown), rows, Size::default()));
@@ -140,7 +138,7 @@ impl Writer {
         } else {
             self.growth.window(state, table, write.size, write.overwrites)
         };
-        routing(state, table, write.overwrites, window)
+        routing(table, write.overwrites, window)
     }
 }
 

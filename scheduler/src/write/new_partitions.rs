@@ -16,7 +16,6 @@ use ancho_core::{
         PartitionKey, Partitioner,
         limit::{MAX_PARTITIONS, check_new_partitions},
     },
-    release::ClusterVersion,
 };
 use ancho_planner::{attempt::Attempt, refusal::PlanResult, write::without_final_sort};
 use arrow::{
@@ -108,7 +107,7 @@ impl Writer {
 
     async fn drop_empty_partitions(&self, table: TableId, newest: Option<PartitionId>) -> Result<()> {
         let state = self.node.linearizable().await?;
-        let Some(known) = state.tables.get(&table).filter(|_| state.cluster_version() >= ClusterVersion::V2) else {
+        let Some(known) = state.tables.get(&table) else {
             return Ok(());
         };
         let empty: Vec<PartitionId> =

@@ -8,7 +8,6 @@ use ancho_control::state::{ColumnSummary, CommittedPart, Partition, Protection, 
 use ancho_core::{
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, WriteId},
-    release::ClusterVersion,
     trace::{self, TraceContext},
 };
 use ancho_exec::plan::{
@@ -27,11 +26,6 @@ use super::{Writer, deferred::Publication, reroute::Needs, scheduler_name};
 const MAX_REPLY: usize = 64 << 20;
 
 impl Writer {
-    /// Whether all executors know `Prepare`.
-    pub(super) fn owners_prepare(&self) -> bool {
-        self.node.state().cluster_version() >= ClusterVersion::V2
-    }
-
     /// `unsent` rows go along. `within` says where a statement stands in its transaction.
     pub(super) async fn seal(
         &self,
@@ -51,7 +45,6 @@ impl Writer {
                 within: within.map(|within| within(part.route.partition)),
             });
         }
-        let prepares = !unsent.is_empty() || self.owners_prepare();
         let table = self.node.state().tables.get(&target.table_id).cloned();
         let mut deferred = self.deferred.take(target.table_id);
         let mut calls = Vec::with_capacity(by_owner.len());
@@ -69,14 +62,9 @@ impl Writer {
             };
             calls.push(async move {
                 let mut client = self.client(&url)?;
-                let reply = if prepares {
-                    let key_rule = target.key_rule.number();
-                    client
-                        .prepare(trace::request(PrepareRequest { seal: Some(seal), committed, key_rule, batches }))
-                        .await
-                } else {
-                    client.seal(trace::request(seal)).await
-                };
+                let request =
+                    PrepareRequest { seal: Some(seal), committed, key_rule: target.key_rule.number(), batches };
+                let reply = client.prepare(trace::request(request)).await;
                 staged_parts(&executor, reply.map_err(|status| self.failed(&url, status))?.into_inner(), sent)
             });
         }
@@ -146,9 +134,9 @@ impl Writer {
         parts: &[CommittedPart],
         defers: bool,
     ) {
-        // Without `Prepare` the next write could meet a partition that is behind.
-        let permit = Arc::clone(&self.unpublished).try_acquire_owned().ok().filter(|_| self.owners_prepare());
-        let Some(permit) = permit else { return self.publish(target, sent, parts).await };
+        let Ok(permit) = Arc::clone(&self.unpublished).try_acquire_owned() else {
+            return self.publish(target, sent, parts).await;
+        };
         let by_owner = self.publications(target, sent, parts);
         let publication = Publication { write_id: target.write_id, by_owner, trace: TraceContext::current(), permit };
         if defers {

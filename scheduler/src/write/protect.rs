@@ -10,17 +10,15 @@ use ancho_core::{
     error::{Error, Result},
     ids::{ExecutorId, PartitionId},
     partition::route::Route,
-    release::ClusterVersion,
     snapshot::{
-        SnapshotLocation, StoredObject,
+        SnapshotLocation,
         journal_calls::{JournalUpload, Purpose, UploadedPart},
-        names,
     },
     trace,
 };
 use ancho_exec::plan::write::WriteTarget;
 use ancho_frontend::caller::Caller;
-use ancho_proto::v1::{self as proto, JournalRequest, ReplicateRequest};
+use ancho_proto::v1::ReplicateRequest;
 use futures::future::join;
 
 use super::{
@@ -135,13 +133,6 @@ impl Writer {
         location: Option<&SnapshotLocation>,
     ) -> Result<BTreeMap<PartitionId, Uploaded>> {
         let Some(location) = location else { return Ok(BTreeMap::new()) };
-        if state.cluster_version() < ClusterVersion::V4 {
-            let mut uploading = Vec::new();
-            for partition in partitions {
-                uploading.push(self.upload_unpacked(calls, state, target, partition, location));
-            }
-            return Ok(finish_all(uploading).await?.into_iter().flatten().collect());
-        }
         let mut empty = journal_uploads::request(state, table, location, Purpose::Write(target.write_id))?;
         empty.renews = self.renews_checkpoints;
         let mut uploads: BTreeMap<String, JournalUpload> = BTreeMap::new();
@@ -167,36 +158,6 @@ impl Writer {
         }
         Ok(uploaded)
     }
-
-    async fn upload_unpacked(
-        &self,
-        calls: &Calls,
-        state: &ClusterState,
-        target: &WriteTarget,
-        partition: &Partition,
-        location: &SnapshotLocation,
-    ) -> Result<Option<(PartitionId, Uploaded)>> {
-        let Some(primary) = partition.owners.first().and_then(|id| state.executors.get(id)) else { return Ok(None) };
-        let request = JournalRequest {
-            write_id: target.write_id.to_string(),
-            partition_id: partition.id.0,
-            epoch: partition.epoch,
-            location: journal_uploads::location_json(location)?,
-            folder: names::journal(&state.cluster_id, partition.id),
-            least_version: if self.needs_checkpoint(partition, location) { partition.version } else { 0 },
-        };
-        let mut client = self.client(&primary.url)?;
-        let call =
-            async move { client.journal(trace::request(request)).await.map_err(|e| self.failed(&primary.url, e)) };
-        let reply = calls.run(&primary.url, call).await?;
-        let proto::JournalReply { version, generation, checkpoint, write } = reply.into_inner();
-        let checkpoint = Checkpoint { version, epoch: partition.epoch, generation, manifest: object(checkpoint)? };
-        Ok(Some((partition.id, Uploaded { location: location.clone(), checkpoint, write: object(write)? })))
-    }
-}
-
-fn object(message: Option<proto::StoredObject>) -> Result<StoredObject> {
-    message.as_ref().map(Into::into).ok_or_else(unsaid)
 }
 
 fn unsaid() -> Error {

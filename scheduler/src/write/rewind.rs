@@ -12,7 +12,6 @@ use ancho_control::state::ClusterState;
 use ancho_core::{
     error::Result,
     ids::{PartitionId, WriteId},
-    release::ClusterVersion,
 };
 use ancho_exec::plan::{
     changes::KeyRule,
@@ -72,7 +71,7 @@ impl Writer {
     pub(super) fn over(&self, own: &StagedWrites, partition: PartitionId) -> String {
         let Some(earlier) = own.get(&partition) else { return String::new() };
         let mut kept = BTreeSet::<WriteId>::new();
-        if let Some(log) = self.log.as_ref().filter(|_| self.node.state().cluster_version() >= ClusterVersion::V3) {
+        if let Some(log) = &self.log {
             kept.extend(log.savepoints.lock().iter().filter_map(|staged| staged.get(&partition)));
         }
         encode_over(earlier, &kept)
@@ -90,7 +89,6 @@ impl Writer {
     /// Returns writes that do what `saved` did at a position of the log. `state` has the versions that the transaction reads.
     pub(super) async fn rewind(&self, state: &ClusterState, saved: &OwnWrites, position: usize) -> Result<OwnWrites> {
         let Some(log) = self.log.as_deref().filter(|log| log.position() > position) else { return Ok(saved.clone()) };
-        state.require(ClusterVersion::V3, "rolling writes back to a savepoint")?;
         let touched: BTreeSet<PartitionId> =
             log.since(position).into_iter().flat_map(|write| write.owners.into_keys()).collect();
         let mut pauses = RETRY_PAUSES.into_iter();

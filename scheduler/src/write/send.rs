@@ -112,9 +112,8 @@ impl Writer {
             };
             let sending = narrow.as_ref().unwrap_or(&target);
             let staged = Staged::new(self, &target);
-            let version = self.node.state().cluster_version();
             let is_guarded = target.form != WriteForm::Deletes
-                && guard.as_ref().is_some_and(|guard| !guard.can_delegate(&sending.schema, version));
+                && guard.as_ref().is_some_and(|guard| !guard.can_delegate(&sending.schema));
             // Rows that are returned are in this scheduler already.
             let passes_here = from_here || is_guarded || caller.returned().is_some() || self.policy.is_some();
             let rows = match literal::rows(attempt.session(), &input, &target) {
@@ -291,7 +290,6 @@ impl Writer {
         delivery: Delivery,
         caller: &Caller,
     ) -> Result<Routed> {
-        let goes_ahead = delivery.ahead || !self.owners_prepare();
         // Each batch draws its identity values through the log, and is checked by a query.
         if self.policy.is_some() || guard.as_ref().is_some_and(|guard| guard.generator.is_some()) {
             rows = always_concatenated(rows);
@@ -329,7 +327,7 @@ impl Writer {
                     router.delete(&names, false).await?;
                 }
             }
-            if goes_ahead {
+            if delivery.ahead {
                 router.finish().await.map(|report| (report, UnsentRows::new()))
             } else {
                 router.finish_unless_small().await

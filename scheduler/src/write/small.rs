@@ -1,10 +1,7 @@
 //! The writes of short paths, without a plan: one call per owner, one entry of the log, and the answer before the owners
 //! are told. Small inserts of several requests are one write.
 use ancho_control::state::{ClusterState, Table, WriteRequest, lookup::still_loading};
-use ancho_core::{
-    error::{Error, ErrorKind, Result},
-    release::ClusterVersion,
-};
+use ancho_core::error::{Error, ErrorKind, Result};
 use ancho_frontend::caller::Caller;
 use arrow::array::RecordBatch;
 use datafusion::execution::SendableRecordBatchStream;
@@ -31,7 +28,7 @@ impl Writer {
     /// by the table's next write; call [`publish_deferred`](Self::publish_deferred) unless that is about to begin.
     ///
     /// # Errors
-    /// `NotCommitted` also if a request was applied before, and for several requests at cluster version 1.
+    /// `NotCommitted` also if a request was applied before.
     pub(crate) async fn write_group(
         &self,
         state: &ClusterState,
@@ -78,9 +75,6 @@ impl Writer {
     ) -> Result<()> {
         if table.load.is_some() {
             return Err(still_loading(table));
-        }
-        if requests.len() > 1 && state.cluster_version() < ClusterVersion::V2 {
-            return Err(Error::unsupported("requests share a commit from cluster version 2 on"));
         }
         let (Some(first), Some(request)) = (batches.first(), requests.first().cloned()) else {
             return Err(Error::internal("a group of inserts is empty"));

@@ -55,25 +55,20 @@ pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -
         )));
     }
     if !kind.overwrites() {
-        return Ok(Arc::new(routed_target(state, table, kind, Vec::new())));
+        return Ok(Arc::new(routed_target(table, kind, Vec::new())));
     }
     let routes = routes(state, table)?;
     check_followers(state, table)?;
-    Ok(Arc::new(routed_target(state, table, kind, routes)))
+    Ok(Arc::new(routed_target(table, kind, routes)))
 }
 
 /// As [`target_with`], for a write that may add rows.
-pub(super) fn routed_target(
-    state: &ClusterState,
-    table: &Table,
-    kind: WriteKind<'_>,
-    routes: Vec<Route>,
-) -> WriteTarget {
+pub(super) fn routed_target(table: &Table, kind: WriteKind<'_>, routes: Vec<Route>) -> WriteTarget {
     let target = target_with(table, kind, routes);
     if !table.partition_spec.is_numbered() {
         return target;
     }
-    WriteTarget { partition_spec: routing(state, table, kind.overwrites(), None), ..target }
+    WriteTarget { partition_spec: routing(table, kind.overwrites(), None), ..target }
 }
 
 /// Refuses a statement's write to the stored rows of a dataset that is read-only, or whose source would miss it.

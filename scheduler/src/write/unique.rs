@@ -14,7 +14,6 @@ use ancho_core::{
     error::{Error, Result},
     ids::PartitionId,
     partition::Partitioner,
-    release::ClusterVersion,
     spec::settings::keeps_repeats,
 };
 use ancho_exec::plan::{router::SentRows, row_checks::KeyList, write::WriteTarget};
@@ -106,9 +105,7 @@ impl Writer {
     /// The scope of a write that keeps the stored rows.
     pub(super) fn unique_scope(&self, table: &Table, unique: &[(String, Constraint)]) -> Result<Scope> {
         let partitioner = self.partitioners.of(table)?;
-        let stays_whole =
-            table.partition_spec.expressions.is_empty() && self.node.state().cluster_version() < ClusterVersion::V3;
-        let are_local = stays_whole || unique.iter().all(|(_, unique)| is_local(unique, &partitioner));
+        let are_local = unique.iter().all(|(_, unique)| is_local(unique, &partitioner));
         Ok(if are_local { Scope::WrittenPartitions } else { Scope::WholeTable })
     }
 

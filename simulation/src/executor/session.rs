@@ -46,8 +46,7 @@ impl Executor {
             unacknowledged: Unacknowledged::default(),
             copies: Vec::new(),
         };
-        // Release 0.1.0 gets all its assignments each time.
-        let versions = VersionRange { min: ClusterVersion::V1, max: context.oracle.release(context.me) };
+        let versions = VersionRange { min: ClusterVersion::V4, max: context.oracle.release(context.me) };
         context.oracle.executor_releases.insert(self.incarnation.clone(), versions.max);
         let hello = v1::Hello {
             executor_id: context.disks[self.index].id.0.clone(),
@@ -87,12 +86,7 @@ impl Executor {
                     self.lease.renew(sent, if never_expires { TTL * 100 } else { TTL });
                 }
             }
-            Down::Assignments(assignments) => {
-                self.assigned.replace(Arc::unwrap_or_clone(assignments));
-                self.plan_reconciling(context);
-            }
             Down::Changes(piece, expected) => {
-                connection.reporter.allow_changes();
                 let Some(joined) = connection.pieces.join(Arc::unwrap_or_clone(piece)).transpose() else { return };
                 if let Err(error) = joined.and_then(|changes| self.assigned.change(changes)) {
                     return context.oracle.fail("AGREE", format!("changes of assignments do not fit: {error}"));

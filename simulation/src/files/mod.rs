@@ -95,10 +95,6 @@ impl Env<'_> {
         !self.oracle.removed.contains(&hold)
     }
 
-    fn allows_remote_files(&self) -> bool {
-        self.state.cluster_version() >= ancho_core::release::ClusterVersion::V4
-    }
-
     fn can_call(&self, from: Node, executor: usize) -> bool {
         let (to, host) = (Node::Executor(executor), self.hosts[executor]);
         host.has_lease && !host.is_paused && !self.cut.contains(&(from, to)) && !self.cut.contains(&(to, from))
@@ -273,7 +269,7 @@ impl Files {
 
     /// A copy or a restore leaves those files in the store that it finds there.
     fn install(&mut self, id: PartitionId, current: Manifest, env: &Env<'_>) -> Replica {
-        let opens_early = env.allows_remote_files() && self.store_answers(env);
+        let opens_early = self.store_answers(env);
         let stored = current.files.iter().filter(|file| opens_early && self.objects.contains_key(&(id, **file)));
         let remote = stored.copied().collect();
         Replica { current, remote, ..Replica::default() }

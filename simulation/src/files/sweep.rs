@@ -90,7 +90,6 @@ impl Files {
         let is_idle = |leader: &Leader| self.sweeps.iter().all(|sweep| sweep.leader != *leader);
         if let Some(leader) = leader.filter(is_idle)
             && self.rng.random_ratio(1, 6)
-            && env.allows_remote_files()
             && !self.objects.is_empty()
         {
             self.begin_sweep(leader, env);

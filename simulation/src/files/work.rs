@@ -36,9 +36,6 @@ impl Files {
                 _ => {}
             }
         }
-        if !env.allows_remote_files() {
-            return;
-        }
         match self.rng.random_range(0..20) {
             0 => self.caches[executor].limit = FILE_BYTES * CAPACITIES[self.rng.random_range(0..CAPACITIES.len())],
             1..=3 => self.read_journal(executor, env),

@@ -103,7 +103,7 @@ pub struct Scheduler {
 impl Scheduler {
     /// Starts the process on what its disk holds. The state is read from its stored form.
     pub fn start(index: usize, members: usize, stored: Stored, context: &mut Context<'_>) -> Self {
-        let state = stored.saved.as_ref().map(|saved| reread(&saved.state, context)).unwrap_or_default();
+        let state = stored.saved.as_ref().map_or_else(first_state, |saved| reread(&saved.state, context));
         let raft = Raft::new(index, members, stored, context.now, context.rng);
         context.after(TICK, Timer::Tick);
         let lease_wait = if context.oracle.removed.contains(&Fence::LeaseWait) { TTL / 3 } else { TTL + MARGIN };
@@ -357,4 +357,12 @@ fn reread(state: &Arc<ClusterState>, context: &mut Context<'_>) -> Arc<ClusterSt
             Arc::clone(state)
         }
     }
+}
+
+/// The state before the first entry: that of a cluster at the oldest version that runs.
+pub(crate) fn first_state() -> Arc<ClusterState> {
+    let mut state = ClusterState::default();
+    let command = Command::RaiseClusterVersion { to: ancho_core::release::ClusterVersion::V4 };
+    state.apply(Request { id: RequestId(uuid::Uuid::max()), now_ms: 0, command });
+    Arc::new(state)
 }

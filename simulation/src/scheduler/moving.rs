@@ -7,7 +7,7 @@ use ancho_control::{
 };
 use ancho_core::{
     ids::{ExecutorId, PartitionId},
-    release::{ClusterVersion, Release},
+    release::Release,
 };
 use rand::{RngExt, seq::IndexedRandom};
 use tokio::time::Instant as WatchInstant;
@@ -79,8 +79,7 @@ impl Scheduler {
         // The proposer asks the schedulers. The state machine checks the executors.
         let mut old = context.oracle.old_releases.iter();
         let is_supported = old.all(|(node, release)| matches!(node, Node::Executor(_)) || *release > version);
-        // An old release supports version 2 at most.
-        let to = if version < ClusterVersion::V2 { ClusterVersion::V2 } else { Release::BUILT.cluster_versions.max };
+        let to = Release::BUILT.cluster_versions.max;
         if version < to && is_supported && context.rng.random_ratio(1, 10) {
             self.propose(Command::RaiseClusterVersion { to }, Then::Nothing, context);
         }

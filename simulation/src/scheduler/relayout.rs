@@ -42,7 +42,6 @@ impl Scheduler {
             if let Some(table) =
                 state.listed().filter(|table| is_due && table.name.schema == "public").choose(context.rng)
             {
-                // Also below cluster version 3, where it must not enter the log.
                 let (spec, schema_version) = (spec(context.rng.random_range(1..=MAX_BUCKETS)), table.schema_version);
                 self.change_layout(
                     RelayoutChange::Request { table: table.id, schema_version, spec, automatic: false },

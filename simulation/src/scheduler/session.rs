@@ -226,13 +226,8 @@ impl Scheduler {
         let Some(session) = self.sessions.get_mut(&connection) else { return };
         session.told_at = context.now;
         for message in session.feed.messages() {
-            let message = match message {
-                Body::Assignments(all) => Down::Assignments(Arc::new(all)),
-                Body::AssignmentChanges(changes) => {
-                    Down::Changes(Arc::new(changes), Arc::new(assignments(&self.state, &session.claims.id)))
-                }
-                _ => continue,
-            };
+            let Body::AssignmentChanges(changes) = message else { continue };
+            let message = Down::Changes(Arc::new(changes), Arc::new(assignments(&self.state, &session.claims.id)));
             context.send(Node::Executor(session.executor), Message::Down(connection, message));
         }
     }

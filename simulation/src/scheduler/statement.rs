@@ -11,7 +11,6 @@ use ancho_core::{
     error::{Error, ErrorKind},
     ids::{PartitionId, TableId},
     partition::{PartitionKey, PartitionSpec},
-    release::ClusterVersion,
 };
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema};
 use rand::{RngExt, seq::IndexedRandom};
@@ -68,10 +67,9 @@ impl Scheduler {
     /// A client asks.
     pub(super) fn begin(&mut self, client: Node, call: u64, ask: Ask, context: &mut Context<'_>) {
         let id = context.number();
-        let has_v2 = self.state.cluster_version() >= ClusterVersion::V2;
         let (work, command) = match ask {
             Ask::Create { table, buckets, replace } => {
-                let dataset = (has_v2 && context.rng.random_ratio(1, 4)).then(|| DATASET.clone());
+                let dataset = context.rng.random_ratio(1, 4).then(|| DATASET.clone());
                 let table = NewTable { dataset, ..new_table(table, buckets, replace, context) };
                 (Work::Definition, Some(Command::CreateTable(Box::new(table))))
             }
@@ -86,7 +84,7 @@ impl Scheduler {
                 (Work::Definition, Some(Command::EnsurePartitions { table, partitions }))
             }
             Ask::Read { table } => (Work::Read { table, open: BTreeMap::new(), rows: BTreeMap::new() }, None),
-            Ask::Write { operation, table, shape } if has_v2 && shape.is_small_insert() => {
+            Ask::Write { operation, table, shape } if shape.is_small_insert() => {
                 for Statement { clients, work } in self.statements.values_mut() {
                     if let Work::Group { table: name, operations } = work
                         && *name == table

@@ -13,7 +13,6 @@ use ancho_control::{
 use ancho_core::{
     durability::Durability,
     ids::{PartitionId, TableId, WriteId},
-    release::ClusterVersion,
 };
 use rand::{RngExt, seq::IteratorRandom};
 
@@ -89,10 +88,10 @@ impl Write {
         table: Arc<Table>,
         context: &mut Context<'_>,
     ) -> Self {
-        let (may_be_transaction, reads_since) = match job {
-            Job::Client(shape) => (!matches!(shape, Shape::Overwrite { .. }), Some(ClusterVersion::V2)),
-            Job::Group => (false, Some(ClusterVersion::V3)),
-            Job::Cdc | Job::Deliver | Job::Copy(_) => (true, None),
+        let (may_be_transaction, may_read) = match job {
+            Job::Client(shape) => (!matches!(shape, Shape::Overwrite { .. }), true),
+            Job::Group => (false, true),
+            Job::Cdc | Job::Deliver | Job::Copy(_) => (true, false),
         };
         let is_transaction = may_be_transaction && context.rng.random_ratio(1, 4);
         let coordinator = match job {
@@ -100,8 +99,7 @@ impl Write {
             _ if is_transaction => Coordinator::transaction(),
             _ => Coordinator::statement(Vec::new()),
         };
-        let reads =
-            reads_since.is_some_and(|since| snapshot.cluster_version() >= since) && context.rng.random_bool(0.4);
+        let reads = may_read && context.rng.random_bool(0.4);
         let query = snapshot.listed().choose(context.rng).filter(|_| reads).map(|read| {
             let key = context.rng.random_bool(0.7).then(|| unplaced(context.rng.random_range(0..4)).key);
             let divisor = if context.rng.random_bool(0.5) { 1 } else { 3 };

@@ -128,12 +128,13 @@ impl World {
             .chain((0..executors).map(Node::Executor))
             .chain((0..clients).map(Node::Client))
             .collect();
+        world.oracle.state = crate::scheduler::first_state();
         world.oracle.removed = fences.to_vec();
         world.oracle.untraced = traced.then(Vec::new);
         let is_mixed = world.rng.random_ratio(1, 3);
         for node in all {
             if is_mixed && !matches!(node, Node::Client(_)) && world.rng.random_bool(0.7) {
-                let release = ClusterVersion(world.rng.random_range(1..=2));
+                let release = ClusterVersion::V4;
                 world.oracle.old_releases.insert(node, release);
                 world.say(|| format!("{node:?} supports cluster version {release}"));
             }
@@ -433,7 +434,7 @@ fn worth_telling(message: &Message) -> bool {
 }
 
 fn shortened(message: &Message) -> String {
-    if let Message::Down(connection, Down::Assignments(assignments) | Down::Changes(_, assignments)) = message {
+    if let Message::Down(connection, Down::Changes(_, assignments)) = message {
         let held = assignments.partitions.iter().map(|p| (p.partition_id, p.epoch, p.version));
         let held: Vec<_> = held.collect();
         return format!("Down({connection}, Assignments({}, {held:?}))", assignments.state_index);

@@ -186,7 +186,7 @@ impl FileSet {
         let (context, schema) = (Arc::clone(&self.context), Arc::clone(&self.schema));
         // New documents would have no path columns here.
         let has_documents = from.encoded.iter().any(|column| is_json(schema.logical.field(*column)));
-        if has_documents && context.stores_json_paths() && from.former.summary.rows >= json_columns::MIN_ROWS as u64 {
+        if has_documents && from.former.summary.rows >= json_columns::MIN_ROWS as u64 {
             return Ok(None);
         }
         let names: Vec<&str> = schema.stored.fields().iter().map(|field| field.name().as_str()).collect();

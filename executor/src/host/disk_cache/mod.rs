@@ -12,7 +12,7 @@ mod work;
 
 use std::collections::{HashMap, HashSet};
 
-use ancho_core::{ids::PartitionId, release::ClusterVersion};
+use ancho_core::ids::PartitionId;
 use cayenne::StoreFolder;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -41,17 +41,12 @@ impl PartitionHost {
 
     /// Whether a restore or a copy of a partition may leave files in the store.
     pub(super) fn may_open_early(&self, assignment: &Assignment) -> bool {
-        self.has_remote_files_for(assignment) && !self.disk_cache.distrusted.lock().contains(&assignment.partition)
+        assignment.tuning.memory_bound.is_none() && !self.disk_cache.distrusted.lock().contains(&assignment.partition)
     }
 
     /// A cold tier keeps the disk free by itself.
     fn may_evict(&self, assignment: &Assignment) -> bool {
-        self.has_remote_files_for(assignment) && self.cold_tier(assignment.table_id).is_none()
-    }
-
-    /// Before version 4, the clean-up does not ask what executors need.
-    fn has_remote_files_for(&self, assignment: &Assignment) -> bool {
-        self.cluster.version() >= ClusterVersion::V4 && assignment.tuning.memory_bound.is_none()
+        assignment.tuning.memory_bound.is_none() && self.cold_tier(assignment.table_id).is_none()
     }
 }
 

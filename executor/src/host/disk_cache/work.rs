@@ -254,7 +254,6 @@ impl Work {
         if let Some(journal) = held.journal.as_ref().filter(|_| !partition.tuning().follows)
             && !self.described.lock().contains(&key)
         {
-            partition.describe_uploads();
             upload_missing_metadata(&self.host.snapshots.store(&journal.location)?, &journal.folder, partition).await?;
             self.described.lock().insert(key);
         }

@@ -131,8 +131,8 @@ impl Known {
     }
 
     /// The checkpoint, if replaying from it brings all files whose rows the write deletes.
-    pub(super) fn suiting(&self, write: &StagedManifest, least_version: u64) -> Option<Arc<Checkpoint>> {
-        let checkpoint = self.trusted().filter(|checkpoint| checkpoint.contents.version >= least_version)?;
+    pub(super) fn suiting(&self, write: &StagedManifest) -> Option<Arc<Checkpoint>> {
+        let checkpoint = self.trusted()?;
         let own = |id: &Uuid| write.files.iter().any(|file| file.id == *id);
         let comes = |id: &Uuid| checkpoint.contents.files.contains_key(id) || self.written.contains_key(id) || own(id);
         write.deletes.iter().all(|vector| comes(&vector.file)).then_some(checkpoint)

@@ -83,7 +83,7 @@ impl Uploader {
     }
 
     async fn start_for(&self, write: &StagedManifest, renews: bool) -> Result<Start> {
-        let Some(stored) = self.known(|known| known.suiting(write, 0)).filter(|_| !renews) else {
+        let Some(stored) = self.known(|known| known.suiting(write)).filter(|_| !renews) else {
             self.read_recorded().await?;
             let pin = self.partition.pin(None).map_err(not_exported)?;
             return Ok(Start::New(Box::new(self.draft(&pin, None).await?)));

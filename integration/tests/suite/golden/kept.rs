@@ -20,6 +20,10 @@ const EXCEPTIONS: &[Exception] = &[
         Some("struct Executor / #[serde(rename = \"version\")] release: ExecutorRelease"),
     ),
     // Never stored, and sent only below the lowest cluster version of this build.
+    ("proto.txt", "rpc Seal(", None),
+    ("proto.txt", "rpc Journal(", None),
+    ("proto.txt", "message JournalRequest", None),
+    ("proto.txt", "message JournalReply", None),
     ("types/raft.txt", "const SNAPSHOT:", None),
     ("types/raft.txt", "const SNAPSHOT_CHUNK:", None),
 ];

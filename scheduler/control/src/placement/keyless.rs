@@ -70,7 +70,7 @@ impl GrowthPolicy {
 
 /// The spec by which the senders of a write route its rows. Of numbered partitions, it prefers those that have few.
 #[must_use]
-pub fn routing(state: &ClusterState, table: &Table, overwrites: bool, window: Option<Window>) -> PartitionSpec {
+pub fn routing(table: &Table, overwrites: bool, window: Option<Window>) -> PartitionSpec {
     match table.partition_spec.auto_layout() {
         Some(AutoLayout { count, by: SpreadBy::Runs(run_rows) }) if !table.partitions.is_empty() => {
             let mean = table.rows() / table.partitions.len() as u64;

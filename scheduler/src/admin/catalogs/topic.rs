@@ -9,7 +9,6 @@ use ancho_control::{
 use ancho_core::{
     convert::type_name,
     error::{Error, Result},
-    release::ClusterVersion,
     source::{Location, Secret, remote::kafka::PAUSED},
     spec::{ClusterSpec, DatasetSpec},
     text_types::TextType,
@@ -38,7 +37,6 @@ pub(super) async fn follow(engine: &StatementContext, asked: &Follow, url: &Data
         return Err(Error::invalid("--include and --exclude choose the tables of a database, and a topic has none"));
     }
     let state = engine.node().linearizable().await?;
-    state.require(ClusterVersion::V4, "following a topic")?;
     let mut params = params(asked, url);
     // A wrong password must not replace the one in use, so it has another name until it has worked.
     let mut passwords = Vec::new();

@@ -2,33 +2,21 @@
 //!
 //! A stream carries one request at a time, and is kept only once that is answered. So a reply cannot reach the wrong
 //! request, a slow request delays no other, and dropping a request cancels it on the executor.
-use std::{
-    collections::HashMap,
-    time::{Duration, Instant},
-};
+use std::collections::HashMap;
 
 use ancho_core::trace::{self, TraceContext};
 use ancho_exec::plan::channels::Channels;
 use ancho_proto::v1::{GetReply, GetRequest, lookup_client::LookupClient, lookup_stream_client::LookupStreamClient};
 use futures::{FutureExt, channel::mpsc, future::BoxFuture};
 use parking_lot::Mutex;
-use tonic::{Code, Response, Status, Streaming, transport::Channel};
+use tonic::{Response, Status, Streaming, transport::Channel};
 
 /// Idle streams that are kept for one executor. Each holds buffers as large as its largest messages.
 const MAX_IDLE: usize = 4;
-/// How long an executor that serves no streams gets single calls. It may have been upgraded by then.
-const RETRY_AFTER: Duration = Duration::from_secs(10);
 
-/// By the executor's URL.
+/// The idle streams, by the executor's URL.
 #[derive(Debug, Default)]
-pub(super) struct Streams(Mutex<HashMap<String, Peer>>);
-
-#[derive(Debug, Default)]
-struct Peer {
-    idle: Vec<Stream>,
-    /// When it last answered that it serves no streams.
-    refused: Option<Instant>,
-}
+pub(super) struct Streams(Mutex<HashMap<String, Vec<Stream>>>);
 
 #[derive(Debug)]
 struct Stream {
@@ -45,10 +33,7 @@ impl Streams {
         }
         let mut stream = match self.take(url) {
             Some(stream) => stream,
-            None => match self.open(channels.get(url)?, url).await? {
-                Some(stream) => stream,
-                None => return single_call(channels.get(url)?, request).await,
-            },
+            None => Stream::open(channels.get(url)?).await?,
         };
         let ended = || Status::unavailable("the executor ended the stream of look-ups");
         stream.requests.try_send(request).map_err(|_| ended())?;
@@ -60,7 +45,7 @@ impl Streams {
     /// An idle stream. Those that have ended meanwhile, as by a restart, are dropped.
     fn take(&self, url: &str) -> Option<Stream> {
         loop {
-            let mut stream = self.0.lock().get_mut(url)?.idle.pop()?;
+            let mut stream = self.0.lock().get_mut(url)?.pop()?;
             if stream.is_open() {
                 return Some(stream);
             }
@@ -68,34 +53,24 @@ impl Streams {
     }
 
     fn keep(&self, url: &str, stream: Stream) {
-        let mut peers = self.0.lock();
-        if let Some(peer) = peers.get_mut(url).filter(|peer| peer.idle.len() < MAX_IDLE) {
-            peer.idle.push(stream);
+        let mut all = self.0.lock();
+        match all.get_mut(url) {
+            Some(idle) if idle.len() < MAX_IDLE => idle.push(stream),
+            Some(_) => {}
+            None => drop(all.insert(url.to_owned(), vec![stream])),
         }
-    }
-
-    /// A new stream. `None` if the executor's release has none.
-    fn open<'a>(&'a self, channel: Channel, url: &'a str) -> BoxFuture<'a, Result<Option<Stream>, Status>> {
-        Box::pin(async move {
-            let refused = self.0.lock().entry(url.to_owned()).or_default().refused;
-            if refused.is_some_and(|at| at.elapsed() < RETRY_AFTER) {
-                return Ok(None);
-            }
-            let (requests, sent) = mpsc::channel::<GetRequest>(1);
-            let mut client = LookupStreamClient::new(channel);
-            match client.get(sent).await {
-                Ok(replies) => Ok(Some(Stream { requests, replies: replies.into_inner() })),
-                Err(status) if status.code() == Code::Unimplemented => {
-                    self.0.lock().entry(url.to_owned()).or_default().refused = Some(Instant::now());
-                    Ok(None)
-                }
-                Err(status) => Err(status),
-            }
-        })
     }
 }
 
 impl Stream {
+    fn open(channel: Channel) -> BoxFuture<'static, Result<Self, Status>> {
+        Box::pin(async move {
+            let (requests, sent) = mpsc::channel::<GetRequest>(1);
+            let mut client = LookupStreamClient::new(channel);
+            Ok(Self { requests, replies: client.get(sent).await?.into_inner() })
+        })
+    }
+
     /// For an idle stream, on which nothing arrives but its end.
     fn is_open(&mut self) -> bool {
         !self.requests.is_closed() && self.replies.message().now_or_never().is_none()
@@ -115,13 +90,13 @@ mod tests {
             Arc,
             atomic::{AtomicUsize, Ordering},
         },
+        time::Duration,
     };
 
     use ancho_core::rpc;
     use ancho_macros::async_trait;
     use ancho_proto::v1::{
         GetResult,
-        lookup_server::{Lookup, LookupServer},
         lookup_stream_server::{LookupStream, LookupStreamServer},
     };
     use futures::{StreamExt, stream::BoxStream};
@@ -158,13 +133,6 @@ mod tests {
     }
 
     #[async_trait]
-    impl Lookup for Echo {
-        async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetReply>, Status> {
-            Ok(Response::new(echo(&request.into_inner().executor_id)))
-        }
-    }
-
-    #[async_trait]
     impl LookupStream for Echo {
         type GetStream = BoxStream<'static, Result<GetReply, Status>>;
 
@@ -193,7 +161,7 @@ mod tests {
         }
 
         fn has_open_stream(&self) -> bool {
-            self.streams.0.lock().get_mut(&self.url).unwrap().idle.iter_mut().any(Stream::is_open)
+            self.streams.0.lock().get_mut(&self.url).unwrap().iter_mut().any(Stream::is_open)
         }
     }
 
@@ -227,15 +195,6 @@ mod tests {
         }
         caller.ask("c").await;
         assert_eq!(server.opened.load(Ordering::SeqCst), 2);
-        assert_eq!(caller.streams.0.lock()[&caller.url].idle.len(), 1);
-    }
-
-    #[tokio::test]
-    async fn an_executor_without_streams_gets_single_calls() {
-        let caller = Caller::of(Routes::new(LookupServer::new(Echo::default()))).await;
-        for name in ["a", "b"] {
-            caller.ask(name).await;
-        }
-        assert!(caller.streams.0.lock()[&caller.url].refused.is_some());
+        assert_eq!(caller.streams.0.lock()[&caller.url].len(), 1);
     }
 }

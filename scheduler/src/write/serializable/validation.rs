@@ -12,7 +12,6 @@ use ancho_control::{
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     ids::{ExecutorId, PartitionId, TableId},
-    release::ClusterVersion,
     trace,
 };
 use ancho_exec::plan::session::plan_key;
@@ -125,8 +124,7 @@ impl<'a> Validation<'a> {
             return Ok(node.state());
         }
         let is_reserved = self.writer.reads.as_ref().is_some_and(|reads| reads.is_reserved);
-        let may_reserve = !is_reserved && node.state().cluster_version() >= ClusterVersion::V2;
-        if self.rounds > ROUNDS_UNRESERVED && may_reserve && self.reserved.is_none() {
+        if self.rounds > ROUNDS_UNRESERVED && !is_reserved && self.reserved.is_none() {
             let mut tables = self.written.clone();
             tables.extend(self.tables.iter().map(|reads| reads.table().id));
             self.reserved = Reserved::take(node, tables, self.took).await;

@@ -10,10 +10,7 @@ use std::{
 };
 
 use ancho_control::state::{ClusterState, definitions::Definitions};
-use ancho_core::{
-    error::{Condition, Error, ErrorKind, Result},
-    release::ClusterVersion,
-};
+use ancho_core::error::{Condition, Error, ErrorKind, Result};
 use ancho_frontend::{
     caller::Caller,
     session::{Isolation, undo::SettingsLog},
@@ -509,7 +506,7 @@ impl Transactions {
     /// Reserves the tables of a transaction that `sql` shows to be a retry. To be called in the statement's turn.
     pub(crate) async fn reserve_for_retry(&self, transaction: &Transaction, sql: &str) {
         let is_first = transaction.reads.is_empty() && transaction.inner.lock().is_unchanged();
-        if !is_first || self.writer.node.state().cluster_version() < ClusterVersion::V2 {
+        if !is_first {
             return;
         }
         let key = self.retries.key(&transaction.owner, sql);
@@ -606,12 +603,6 @@ impl Transactions {
             return Ok(());
         }
         let is_serializable = isolation == Isolation::Serializable || transaction.inner.lock().locks_rows;
-        if is_serializable
-            && let Err(error) = self.writer.node.state().require(ClusterVersion::V2, "serializable isolation")
-        {
-            self.writer.discard_transaction(&mut own).await;
-            return Err(error);
-        }
         // Nobody can have read a new table, so its load alone is serialized at the snapshot. So is a view's refresh.
         let steps = definitions.as_ref().map(|definitions| definitions.steps.as_slice()).unwrap_or_default();
         let is_refresh = |write: &OwnWrite| steps.iter().any(|step| step.refreshed() == Some(write.target.table_id));

@@ -223,6 +223,6 @@ impl ChangeWrite<'_> {
 fn new_target(state: &ClusterState, table: &Table, form: WriteForm) -> Result<Arc<WriteTarget>> {
     let routes = routes(state, table)?;
     check_followers(state, table)?;
-    let target = routed_target(state, table, WriteKind::Change(form), routes);
+    let target = routed_target(table, WriteKind::Change(form), routes);
     Ok(Arc::new(WriteTarget { key_rule: KeyRule::LastArrival, ..target }))
 }

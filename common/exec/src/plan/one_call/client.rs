@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{
-    Code, Status,
+    Status,
     body::Body,
     codegen::Service,
     metadata::{BinaryMetadataValue, MetadataMap},
@@ -111,20 +111,16 @@ async fn send_plan(channel: Channel, request: Request<Body>, reader: oneshot::Re
     if let Some(reader) = reader.filter(|reader| reader.request.len() <= MAX_ROWS_REQUEST) {
         let close = CancellationToken::new();
         let open = close.clone().drop_guard();
-        let request = joined(parts.clone(), plan.clone(), &reader.request, close.clone());
-        match send(channel.clone(), request).await {
-            // An executor of an older release takes two calls.
-            Ok(response) if is_unknown(&response) => {}
+        let request = joined(parts, plan, &reader.request, close.clone());
+        let (rows, replies) = match send(channel, request).await {
             Ok(response) => {
                 let (rows, replies) = split(response, requests, close, open);
-                drop(reader.answer.send(Ok(rows)));
-                return Ok(replying(replies));
+                (Ok(rows), replies)
             }
-            Err(error) => {
-                drop(reader.answer.send(Err(error)));
-                return Ok(replying(frames::data(Bytes::new())));
-            }
-        }
+            Err(error) => (Err(error), frames::data(Bytes::new())),
+        };
+        drop(reader.answer.send(rows));
+        return Ok(replying(replies));
     }
     let body = frames::body(frames::data(plan).chain(requests).boxed());
     send(channel, Request::from_parts(parts, body)).await
@@ -141,10 +137,6 @@ fn joined(mut parts: Parts, plan: Bytes, rows: &[u8], close: CancellationToken) 
     parts.uri = Uri::from_static(PATH);
     let body = frames::data(plan).chain(stream::pending()).take_until(close.cancelled_owned());
     Request::from_parts(parts, frames::body(body.boxed()))
-}
-
-fn is_unknown(response: &Response<Body>) -> bool {
-    Status::from_header_map(response.headers()).is_some_and(|status| status.code() == Code::Unimplemented)
 }
 
 /// A successful response to a plan. Errors go to the reader of the rows.

@@ -42,17 +42,15 @@ struct Fixture {
 }
 
 impl Fixture {
-    async fn start(serves_one_call: bool) -> Self {
+    async fn start() -> Self {
         let (worker, calls) = (Worker::default(), Arc::new(AtomicUsize::new(0)));
         let counted = Arc::clone(&calls);
         let count = move |request: Request<()>| {
             counted.fetch_add(1, Ordering::SeqCst);
             Ok::<_, Status>(request)
         };
-        let mut routes = Routes::new(InterceptedService::new(worker.clone().into_worker_server(), count.clone()));
-        if serves_one_call {
-            routes = routes.add_service(InterceptedService::new(TaskService(worker), count));
-        }
+        let routes = Routes::new(InterceptedService::new(worker.clone().into_worker_server(), count.clone()))
+            .add_service(InterceptedService::new(TaskService(worker), count));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         tokio::spawn(rpc::server().add_routes(routes).serve_with_incoming(TcpIncoming::from(listener)));
@@ -127,7 +125,7 @@ fn one_row() -> MaybeEncoded<Arc<dyn ExecutionPlan>> {
 
 #[tokio::test]
 async fn one_call_returns_the_rows_and_the_report_before_the_query_ends() {
-    let (fixture, (plan, rows)) = (Fixture::start(true).await, halves());
+    let (fixture, (plan, rows)) = (Fixture::start().await, halves());
     let (reports, rows) = tokio::join!(fixture.reports(plan, one_row()), fixture.rows(Some(rows)));
     assert_eq!((reports, rows.unwrap(), fixture.calls()), (1, 1, 1));
 }
@@ -140,7 +138,7 @@ async fn endless() -> MaybeEncoded<Arc<dyn ExecutionPlan>> {
 
 #[tokio::test]
 async fn a_task_whose_rows_are_dropped_stops_and_reports() {
-    let (fixture, (plan, rows)) = (Fixture::start(true).await, halves());
+    let (fixture, (plan, rows)) = (Fixture::start().await, halves());
     let read = async {
         let mut rows = fixture.stream(Some(rows)).await.unwrap();
         rows.next().await.unwrap().unwrap();
@@ -151,7 +149,7 @@ async fn a_task_whose_rows_are_dropped_stops_and_reports() {
 
 #[tokio::test]
 async fn rows_that_the_end_of_the_query_cuts_off_fail() {
-    let (fixture, (plan, rows)) = (Fixture::start(true).await, halves());
+    let (fixture, (plan, rows)) = (Fixture::start().await, halves());
     let read = async {
         let mut rows = fixture.stream(Some(rows)).await.unwrap();
         rows.next().await.unwrap().unwrap();
@@ -163,15 +161,8 @@ async fn rows_that_the_end_of_the_query_cuts_off_fail() {
 }
 
 #[tokio::test]
-async fn a_worker_of_an_older_release_gets_two_calls() {
-    let (fixture, (plan, rows)) = (Fixture::start(false).await, halves());
-    assert_eq!(fixture.query(plan, Some(rows)).await, (1, 1));
-    assert_eq!(fixture.calls(), 2);
-}
-
-#[tokio::test]
 async fn a_plan_goes_alone_if_its_rows_are_fetched_apart() {
-    let (fixture, (plan, rows)) = (Fixture::start(true).await, halves());
+    let (fixture, (plan, rows)) = (Fixture::start().await, halves());
     drop(rows);
     assert_eq!(fixture.query(plan, None).await, (1, 1));
     assert_eq!(fixture.calls(), 2);
@@ -179,14 +170,14 @@ async fn a_plan_goes_alone_if_its_rows_are_fetched_apart() {
 
 #[tokio::test]
 async fn a_task_whose_rows_nobody_wants_is_never_sent() {
-    let (fixture, (plan, _rows)) = (Fixture::start(true).await, halves());
+    let (fixture, (plan, _rows)) = (Fixture::start().await, halves());
     fixture.query_end.cancel();
     assert_eq!((fixture.reports(plan, one_row()).await, fixture.calls()), (0, 0));
 }
 
 #[tokio::test]
 async fn the_error_of_a_plan_reaches_the_reader_of_its_rows() {
-    let (fixture, (plan, rows)) = (Fixture::start(true).await, halves());
+    let (fixture, (plan, rows)) = (Fixture::start().await, halves());
     let corrupt = MaybeEncoded::Encoded(vec![0xff]);
     let (reports, rows) = tokio::join!(fixture.reports(plan, corrupt), fixture.rows(Some(rows)));
     assert!(rows.is_err());

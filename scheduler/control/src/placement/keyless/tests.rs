@@ -36,7 +36,7 @@ fn apply(cluster: &mut Cluster, change: RelayoutChange) {
 }
 
 fn rotation(cluster: &Cluster, table: TableId, overwrites: bool) -> Option<Rotation> {
-    Rotation::of(&routing(&cluster.0, &cluster.0.tables[&table], overwrites, None))
+    Rotation::of(&routing(&cluster.0.tables[&table], overwrites, None))
 }
 
 #[test]

@@ -13,12 +13,9 @@ use crate::{
     },
 };
 
-fn hello(version: String) -> v1::Hello {
-    v1::Hello { executor_id: "a".into(), incarnation: "1".into(), version, ..Default::default() }
-}
-
 fn current() -> v1::Hello {
-    hello(ExecutorRelease::current().to_string())
+    let version = ExecutorRelease::current().to_string();
+    v1::Hello { executor_id: "a".into(), incarnation: "1".into(), version, ..Default::default() }
 }
 
 fn sent(feed: &mut Feed, cluster: &Cluster) -> Vec<v1::AssignmentChanges> {
