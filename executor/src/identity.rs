@@ -17,7 +17,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_core::ids::ExecutorId;
+use ancho_core::{ids::ExecutorId, private};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -59,7 +59,9 @@ impl DataDir {
     /// It is in use, damaged, of a newer format, or the file system refuses.
     pub fn open(dir: &Path) -> Result<Self> {
         let partitions = dir.join(PARTITIONS);
-        fs::create_dir_all(&partitions).map_err(Error::io("creating", &partitions))?;
+        for path in [dir, &partitions] {
+            private::directory(path).map_err(Error::io("creating", path))?;
+        }
         let lock = lock(dir)?;
         let path = dir.join(FILE);
         let stored = match fs::read(&path) {

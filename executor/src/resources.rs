@@ -213,7 +213,7 @@ fn emptied(dir: PathBuf) -> Result<Option<PathBuf>> {
     }
     for part in [QUERIES, COMPACTION] {
         let path = dir.join(part);
-        match fs::create_dir_all(&path) {
+        match ancho_core::private::directory(&path) {
             Ok(()) => {}
             Err(e) if e.kind() == io::ErrorKind::StorageFull => {
                 tracing::warn!(dir = %path.display(), "no room on the disk to spill rows");

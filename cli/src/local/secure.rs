@@ -2,7 +2,6 @@
 use std::{
     env, fs,
     io::Write,
-    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
 
@@ -57,13 +56,6 @@ impl Secrets {
             file.persist(&path).with_context(|| format!("write {}", path.display()))?;
         }
         Ok(())
-    }
-
-    /// Creates the directory of a new node for its owner only: it holds rows, or the secret that signs tokens.
-    pub(super) fn create_node_dir(&self, name: &str) -> anyhow::Result<()> {
-        let dir = self.0.join(name);
-        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir);
-        created.with_context(|| format!("create {}", dir.display()))
     }
 
     pub(super) fn admin(&self) -> anyhow::Result<Credentials> {

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_core::{machine::DefaultMemory, source::secret};
+use ancho_core::{machine::DefaultMemory, private, source::secret};
 use anyhow::{Context, bail, ensure};
 
 use super::{
@@ -99,7 +99,7 @@ pub(crate) async fn up_on(
     ensure!(matches!(options.schedulers, 1 | 3 | 5), "a group has 1, 3 or 5 schedulers, not {}", options.schedulers);
     ensure!(options.executors > 0, "a cluster needs at least one executor");
     let dir = &options.data_dir;
-    fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
+    private::directory(dir).with_context(|| format!("create {}", dir.display()))?;
     let dir = &fs::canonicalize(dir).with_context(|| format!("find {}", dir.display()))?;
     let _lock = DirectoryLock::take(dir)?;
     let mut cluster = on_hosts(plan(dir, options)?, hosts);
@@ -193,9 +193,6 @@ fn secured(dir: &Path, cluster: ClusterFile, wanted: bool) -> anyhow::Result<Clu
     }
     // A password that cannot be read would otherwise show only when the wait for the nodes ends.
     secrets.admin()?;
-    for name in cluster.schedulers.iter().map(|s| &s.name).chain(cluster.executors.iter().map(|e| &e.name)) {
-        secrets.create_node_dir(name)?;
-    }
     Ok(cluster.with_secrets(Some(secrets)))
 }
 
@@ -290,8 +287,9 @@ pub(super) fn spawn_all(
     launches: &mut Launches,
     spawned: &mut Vec<Spawned>,
 ) -> anyhow::Result<()> {
-    for folder in ["logs", "run"] {
-        fs::create_dir_all(dir.join(folder)).with_context(|| format!("create {}", dir.join(folder).display()))?;
+    // A released binary does not close its own directory.
+    for folder in names.iter().map(String::as_str).chain(["logs", "run"]) {
+        private::directory(&dir.join(folder)).with_context(|| format!("create {}", dir.join(folder).display()))?;
     }
     check_ports(cluster)?;
     let all = cluster.schedulers.iter().map(|s| &s.name).chain(cluster.executors.iter().map(|e| &e.name));

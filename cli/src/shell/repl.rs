@@ -329,7 +329,7 @@ fn history_path() -> Option<PathBuf> {
     let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let state = set("XDG_STATE_HOME").or_else(|| set("HOME").map(|home| home.join(".local/state")))?;
     let folder = state.join("ancho");
-    fs::create_dir_all(&folder).ok()?;
+    ancho_core::private::directory(&folder).ok()?;
     Some(folder.join("sql_history"))
 }
 

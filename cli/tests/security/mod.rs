@@ -1,7 +1,7 @@
-//! `ancho up --secure`, and the commands as its clients.
+//! `ancho up --secure`, the commands as its clients, and what nodes keep closed by default.
 use std::{fs, os::unix::fs::PermissionsExt};
 
-use super::{Cluster, bad, good, write};
+use super::{Cluster, ancho, bad, good, text, write};
 
 fn secure_cluster() -> Cluster {
     let cluster = Cluster { dir: tempfile::tempdir().expect("a folder") };
@@ -53,9 +53,79 @@ fn a_secure_cluster_serves_its_admin_and_names_each_mistake() {
     }
 }
 
+#[test]
+fn a_node_listens_beyond_loopback_only_if_it_is_secure_or_told_to() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let root = dir.path().to_str().expect("UTF-8");
+    good(&["tls", "init", "--dir", &format!("{root}/tls")]);
+    write(dir.path(), "password", "a long password");
+    // A node that passes the check ends because its port is taken.
+    let held = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let at = held.local_addr().expect("its address");
+    let scheduler = format!("scheduler --internal-port {}", at.port());
+    let executor = format!("executor --port {} --scheduler-address http://{at}", at.port());
+    let (tls, password) = (format!("--tls-dir {root}/tls"), format!("--admin-password-file {root}/password"));
+    let failure = |role: &str, flags: &str, variable: &str| {
+        let line = format!("{role} --data-dir {root}/node --bind 0.0.0.0 --advertise-url http://{at} {flags}");
+        let mut command = ancho(&line.split_whitespace().collect::<Vec<_>>());
+        let output = command.env("ANCHO_ALLOW_INSECURE", variable).output().expect("the binary starts");
+        text(&output.stderr).lines().last().expect("an error").to_owned()
+    };
+    for (role, flags, missing) in [
+        (&scheduler, String::new(), "--admin-password-file and --tls-dir"),
+        (&scheduler, password.clone(), "--tls-dir"),
+        (&scheduler, tls.clone(), "--admin-password-file"),
+        (&scheduler, format!("{password} {tls} --tls-mode prefer"), "--tls-dir (in --tls-mode require)"),
+        (&executor, String::new(), "--tls-dir"),
+    ] {
+        let told = failure(role, &flags, "false");
+        assert!(told.contains(&format!("give {missing}")) && told.contains("--allow-insecure"), "{flags}: {told}");
+    }
+    assert!(!dir.path().join("node").exists());
+    for (role, flags, variable) in [
+        (&scheduler, format!("{password} {tls}"), "false"),
+        (&scheduler, "--allow-insecure".to_owned(), "false"),
+        (&executor, tls.clone(), "false"),
+        (&executor, String::new(), "true"),
+    ] {
+        let told = failure(role, &flags, variable);
+        assert!(told.contains("in use"), "{role} {flags}: {told}");
+    }
+}
+
+#[test]
+fn a_plain_cluster_closes_its_directories_and_takes_the_host_of_a_proxy() {
+    use std::io::{Read, Write};
+    const DIRECTORIES: [&str; 5] = ["", "logs", "scheduler-1", "executor-1", "executor-1/partitions"];
+    let cluster = Cluster { dir: tempfile::tempdir().expect("a folder") };
+    for name in DIRECTORIES {
+        let path = cluster.dir.path().join(name);
+        fs::create_dir_all(&path)
+            .and_then(|()| fs::set_permissions(&path, PermissionsExt::from_mode(0o755)))
+            .expect(name);
+    }
+    let mut up = ancho(&["up", "--executors", "1", "--data-dir", cluster.path()]);
+    let output = up.env("ANCHO_ALLOWED_HOSTS", "a.example,b.example").output().expect("the binary starts");
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    for name in DIRECTORIES.into_iter().chain(["run", "scheduler-1/raft.db"]) {
+        let mode = fs::metadata(cluster.dir.path().join(name)).expect(name).permissions().mode();
+        assert_eq!(mode & 0o077, 0, "{name}");
+    }
+    let file = cluster.file();
+    for (host, status) in [("b.example", "200"), ("c.example", "403")] {
+        let mut socket =
+            std::net::TcpStream::connect(file["schedulers"][0]["http"].as_str().expect("HTTP")).expect("a connection");
+        let headers = format!("Host: {host}\r\nOrigin: https://{host}\r\nConnection: close");
+        write!(socket, "GET /health HTTP/1.1\r\n{headers}\r\n\r\n").expect("sent");
+        let mut answer = String::new();
+        socket.read_to_string(&mut answer).expect("an answer");
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{host}: {answer}");
+    }
+}
+
 mod full {
     use super::*;
-    use crate::{ancho, terminal::Terminal};
+    use crate::terminal::Terminal;
 
     /// Sends a line, and waits for the prompt after it.
     fn enter(shell: &mut Terminal, line: &str, expected: &str) {

@@ -59,7 +59,7 @@ impl PartitionHost {
             options.partitions.target_file_bytes = options.partitions.target_file_bytes.min(bytes);
         }
         let aside = data_dir.path().join("aside");
-        fs::create_dir_all(&aside).map_err(Error::io("creating", &aside))?;
+        ancho_core::private::directory(&aside).map_err(Error::io("creating", &aside))?;
         let cached = data_dir.path().join(super::group::DIRECTORY);
         if cached.exists() {
             fs::remove_dir_all(&cached).map_err(Error::io("removing", &cached))?;

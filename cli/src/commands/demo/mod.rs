@@ -11,6 +11,7 @@ use std::{
 };
 
 use ancho_benchmarks::tpch::DEFAULT_BUCKETS;
+use ancho_core::private;
 use anyhow::Context;
 
 use self::embedded::EmbeddedCluster;
@@ -49,12 +50,11 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let temporary;
     let dir = match &args.data_dir {
         Some(dir) => {
-            std::fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
+            private::directory(dir).with_context(|| format!("create {}", dir.display()))?;
             std::fs::canonicalize(dir).with_context(|| format!("find {}", dir.display()))?
         }
         None => {
-            temporary =
-                tempfile::Builder::new().prefix("ancho-demo-").tempdir().context("create a temporary directory")?;
+            temporary = private::temporary("ancho-demo-").context("create a temporary directory")?;
             temporary.path().to_owned()
         }
     };

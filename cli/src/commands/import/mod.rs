@@ -99,7 +99,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     if args.bad_rows.is_none() && !files.iter().any(|path| unpack::is_stream(path) || unpack::is_packed(path)) {
         return Box::pin(import(args, files, PathBuf::new())).await;
     }
-    let dir = tempfile::Builder::new().prefix("ancho-import-").tempdir().context("create a directory in TMPDIR")?;
+    let dir = ancho_core::private::temporary("ancho-import-").context("create a directory in TMPDIR")?;
     // The signal's default would leave the directory behind.
     tokio::select! {
         ended = Box::pin(import(args, files, dir.path().canonicalize()?)) => ended,

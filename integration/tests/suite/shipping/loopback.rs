@@ -147,6 +147,12 @@ impl Deployment {
     }
 
     pub fn start(&self, node: usize) -> anyhow::Result<Child> {
+        // Here a node is on loopback, where it would start in any case.
+        let env = &self.containers[node].env;
+        let variable = |wanted: &str| env.iter().find(|(name, _)| *name == wanted).map(|(_, value)| value.as_str());
+        let is_secure =
+            variable("ANCHO_TLS_DIR").is_some() && variable("ANCHO_TLS_MODE").is_none_or(|mode| mode == "require");
+        ensure!(is_secure != (variable("ANCHO_ALLOW_INSECURE") == Some("true")), "node {node} has {env:?}");
         let log = File::create(self.log(node))?;
         Ok(self.command(node, "ancho", &self.containers[node].args)?.stdout(log.try_clone()?).stderr(log).spawn()?)
     }

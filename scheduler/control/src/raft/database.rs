@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_core::{disk::Disk, release::ClusterVersion};
+use ancho_core::{disk::Disk, private, release::ClusterVersion};
 use parking_lot::Mutex;
 use rusqlite::{Connection, ErrorCode, OptionalExtension, params};
 use tokio::sync::oneshot;
@@ -94,8 +94,10 @@ impl Database {
     pub(super) fn open(dir: &Path) -> Result<(Self, Option<StoredIdentity>)> {
         let path = dir.join("raft.db");
         let fail = |reason: String| Error::Storage { path: path.clone(), reason };
-        std::fs::create_dir_all(dir).map_err(|e| fail(format!("cannot make its directory: {e}")))?;
+        private::directory(dir).map_err(|e| fail(format!("cannot make its directory: {e}")))?;
         let mut connection = Connection::open(&path).map_err(|e| fail(describe(&e)))?;
+        // It has the secret that signs tokens. SQLite gives its log the same mode.
+        private::close(&path).map_err(|e| fail(format!("cannot set its mode: {e}")))?;
         prepare(&mut connection).map_err(|e| fail(describe(&e)))?.map_err(fail)?;
         let identity = read_identity(&connection).map_err(|e| fail(describe(&e)))?.map_err(fail)?;
 

@@ -4,7 +4,7 @@ use std::{
     fs::{self, File},
     io::{self, Read, Write},
     ops::Range,
-    os::unix::fs::FileExt,
+    os::unix::fs::{DirBuilderExt, FileExt},
     path::{Path, PathBuf},
     time::UNIX_EPOCH,
 };
@@ -115,7 +115,7 @@ impl Folder {
     pub(super) fn write_if(&self, key: &str, bytes: &[u8], there: Option<&ObjectVersion>) -> io::Result<Conditional> {
         let path = self.path(key);
         if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent)?;
+            create_directories(parent)?;
         }
         // It stays: whoever removed it would let in one that waits for it and one that makes it anew.
         let lock = File::options().create(true).truncate(false).write(true).open(path.with_added_extension("lock"))?;
@@ -131,7 +131,7 @@ impl Folder {
     fn put(&self, key: &str, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
         let path = self.path(key);
         let parent = path.parent().ok_or_else(|| io::Error::other("an object without a name"))?;
-        fs::create_dir_all(parent)?;
+        create_directories(parent)?;
         let unfinished = parent.join(format!("{UNFINISHED}{}", Uuid::new_v4()));
         let written = (|| {
             let mut file = File::create(&unfinished)?;
@@ -183,6 +183,11 @@ impl Walk {
         }
         Ok(page)
     }
+}
+
+/// A store has rows and the hashes of passwords. Its group keeps its rights, since clusters may share it.
+fn create_directories(path: &Path) -> io::Result<()> {
+    fs::DirBuilder::new().recursive(true).mode(0o770).create(path)
 }
 
 fn unless_missing<T>(found: io::Result<T>) -> io::Result<Option<T>> {

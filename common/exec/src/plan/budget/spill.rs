@@ -30,6 +30,10 @@ struct Files {
 impl TempFileFactory for Files {
     fn create_temp_file(&self, description: &str) -> Result<Arc<dyn SpillFile>> {
         let inner = self.node.create_tmp_file(description)?;
+        // DataFusion creates its directory with the first file, open to all accounts.
+        if let Some(directory) = inner.path().and_then(std::path::Path::parent) {
+            ancho_core::private::close(directory)?;
+        }
         let space = Arc::new(Space { account: Arc::clone(&self.account), bytes: AtomicU64::new(0) });
         Ok(Arc::new(Counted { inner, space }))
     }
