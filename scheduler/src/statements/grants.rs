@@ -253,7 +253,7 @@ impl GrantStatement {
                 // Others must not get a view that reads with roles which its owner has lost.
                 changes.extend(state.changed_claims(&access_of(request, state)?));
                 let mut change = self.change(state, named.as_ref(), objects, users)?;
-                // A view without an owner reads every unprotected table, so only an admin may leave one behind.
+                // A view without an owner stops working for its grantees, so only an admin may leave one behind.
                 if self.revoke && named.is_none() && access_of(request, state)?.has_role(Role::Admin) {
                     change.privileges.insert(Privilege::Owner);
                 }

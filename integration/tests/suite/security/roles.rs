@@ -240,6 +240,36 @@ fn owners_cannot_borrow_the_privileges_of_others() {
         all(&ann, &["GRANT SELECT ON kept TO PUBLIC", "REVOKE ALL ON kept FROM ann"]).await?;
         denied(&ann, "SELECT * FROM kept").await?;
 
+        // By no longer owning a view: each way closes it, also below a view of the admins, until it has a new owner.
+        all(&admin, &["CREATE TABLE pay AS SELECT 7 AS k", "CREATE USER eve", "CREATE ROLE makers"]).await?;
+        admin.update("GRANT CREATE ON SCHEMA public TO makers").await?;
+        let eve = server.client()?.with_token(&column(&admin, "CREATE API KEY of_eve FOR eve").await?[0]);
+        let unowned = "SELECT table_name FROM system.grants WHERE privilege_type = 'OWNER' AND grantee IS NULL";
+        for (rights, loss, is_listed) in [
+            ("GRANT makers TO bob", "DROP USER bob", true),
+            ("GRANT makers TO bob", "REVOKE ALL ON of_bob FROM bob", true),
+            ("ALTER USER bob ROLE write", "DROP USER bob", true),
+            ("ALTER USER bob ROLE write", "ALTER USER bob ROLE none", false),
+        ] {
+            all(&admin, &["CREATE USER bob", rights, "GRANT SELECT ON pay TO bob"]).await?;
+            let bob = server.client()?.with_token(&column(&admin, "CREATE API KEY of_bob FOR bob").await?[0]);
+            bob.update("CREATE VIEW of_bob AS SELECT k FROM pay").await?;
+            all(&admin, &["CREATE VIEW on_top AS SELECT k FROM of_bob", "GRANT SELECT ON of_bob, on_top TO eve"])
+                .await?;
+            let queries = ["SELECT k FROM of_bob", "SELECT k FROM on_top"];
+            for sql in queries {
+                ensure!(column(&eve, sql).await? == ["7"], "{loss}: {sql}");
+            }
+            all(&admin, &["REVOKE SELECT ON pay FROM bob", loss]).await?;
+            for sql in queries {
+                denied(&eve, sql).await?;
+            }
+            ensure!((column(&admin, unowned).await? == ["of_bob"]) == is_listed, "{loss}");
+            admin.update("ALTER VIEW of_bob OWNER TO admin").await?;
+            ensure!(column(&eve, queries[0]).await? == ["7"] && column(&admin, unowned).await?.is_empty(), "{loss}");
+            all(&admin, &["DROP VIEW of_bob CASCADE", "DROP USER IF EXISTS bob"]).await?;
+        }
+
         // By renaming the labels that a policy tests.
         let labeled = [
             "CREATE TYPE level AS ENUM ('open', 'secret')",

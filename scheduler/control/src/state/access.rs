@@ -419,8 +419,8 @@ impl ClusterState {
         Ok(self.access_of(role))
     }
 
-    /// Checks that a user may read all of a table or view. A view that a user without the role write owns needs that
-    /// user to still read what it reads, or it would outlast a `REVOKE`. The role read may read all of that anyway.
+    /// Checks that a user may read all of a table or view. A view needs an owner who still
+    /// reads what it reads, or it would outlast a `REVOKE` or `DROP USER`. The role read may read all of that anyway.
     ///
     /// # Errors
     /// `PermissionDenied`.
@@ -452,10 +452,15 @@ impl ClusterState {
         while let Some(name) = pending.pop() {
             let Some(view) = self.view(&name).filter(|_| seen.insert(name.clone())) else { continue };
             let mut owners: Vec<Access> = self.granted_owners(&name).map(|user| self.as_owner(user, access)).collect();
-            if name.is_temporary() {
-                owners.push(access.clone());
+            if owners.is_empty() {
+                owners.push(self.view_access(&name, access));
             }
             for read in self.read_through(view, access).into_iter().filter(|read| self.has_relation(read)) {
+                if owners.iter().any(Access::is_nobody) {
+                    return Err(Error::permission_denied(format!(
+                        "permission denied: view {name} has lost its owner; give it one with ALTER VIEW … OWNER TO"
+                    )));
+                }
                 let checked = owners.iter().try_for_each(|owner| owner.require_any_column(Privilege::Select, read));
                 checked.map_err(|error| error.context(&format!("view {name} reads with its owner's privileges")))?;
                 pending.push(read.clone());
@@ -493,10 +498,14 @@ impl ClusterState {
         let Some(creator) = self.accounts.owners.of(&Owned::Table(name.clone())) else {
             return Access::unrestricted();
         };
-        // Its creator had the role write, and it outlasts that.
         let mut access = self.as_owner(creator, caller);
-        let least = if creator == NOBODY { Role::Read } else { Role::Write };
-        access.role = access.role.max(Some(least));
+        if creator == NOBODY {
+            // Only callers with this role get so far.
+            access.role = Some(Role::Read);
+        } else if self.is_subject(creator) && caller.user() != creator {
+            // The state does not know the built-in role that a JWT names. It was write when the view was created.
+            access.role = access.role.max(Some(Role::Write));
+        }
         access
     }
 

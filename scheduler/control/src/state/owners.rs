@@ -265,6 +265,14 @@ impl ClusterState {
         }
     }
 
+    /// The views whose owner was dropped, or lost them by `REVOKE ALL`.
+    pub fn views_without_owner(&self) -> impl Iterator<Item = &TableName> {
+        self.accounts.owners.iter().filter_map(|(object, owner)| match object {
+            Owned::Table(name) if owner == NOBODY && self.owner(object).is_none() => Some(name),
+            _ => None,
+        })
+    }
+
     /// Comes before a user's ownership of these objects ends without a successor.
     pub(super) fn orphan_views(&mut self, user: &str, is_meant: &dyn Fn(&Securable) -> bool) {
         let Some(grants) = self.grants.of(user).filter(|_| self.cluster_version >= ClusterVersion::V4).cloned() else {

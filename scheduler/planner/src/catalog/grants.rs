@@ -1,7 +1,7 @@
 //! `system.grants`: the roles and the privileges of each user.
 use std::collections::BTreeSet;
 
-use ancho_control::state::{ClusterState, Securable};
+use ancho_control::state::{ClusterState, Privilege, Securable};
 use ancho_core::clock::now_ms;
 
 use super::{
@@ -31,6 +31,9 @@ pub(super) fn columns(state: &ClusterState) -> Columns {
         };
         [Some(user), Some(kind), Some(schema), table, Some(privilege.name())]
     });
+    let unowned = state.views_without_owner().map(|name| {
+        [None, Some("view"), Some(name.schema.as_str()), Some(name.table.as_str()), Some(Privilege::Owner.name())]
+    });
     // Dropped tables may share a name.
     let mut remembered = BTreeSet::new();
     let now = now_ms();
@@ -56,6 +59,6 @@ pub(super) fn columns(state: &ClusterState) -> Columns {
         [grantee.as_str(), *kind, table.schema.as_str(), table.table.as_str(), shown.as_str()].map(Some)
     });
     let rows: Vec<[Option<&str>; 5]> =
-        roles.chain(members).chain(privileges).chain(columns).chain(remembered).chain(files).collect();
+        roles.chain(members).chain(privileges).chain(unowned).chain(columns).chain(remembered).chain(files).collect();
     text_columns(COLUMNS, &rows)
 }
