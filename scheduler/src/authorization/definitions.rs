@@ -50,6 +50,11 @@ impl StatementContext {
 
     /// Checks the options that say where snapshots, journals and cold files go, if they change.
     async fn check_table_options(&self, old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Result<()> {
+        for (option, value) in new.iter().filter(|(option, value)| old.get(*option) != Some(*value)) {
+            let checked = ancho_core::source::Secret::new(value).check_urls();
+            checked
+                .map_err(|problem| ancho_core::error::Error::invalid(format!("table option {option}: {problem}")))?;
+        }
         let of_cold_tier = old.keys().chain(new.keys()).find(|key| names_store(key) && old.get(*key) != new.get(*key));
         if let Some(option) = of_cold_tier {
             self.access(&self.node().state())?.require_role(Role::Admin, &format!("table option {option}"))?;

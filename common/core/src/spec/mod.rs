@@ -57,6 +57,7 @@ mod stored;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod urls;
 mod writes;
 mod yaml;
 
@@ -124,6 +125,7 @@ impl ClusterSpec {
         let document = yaml::parse(text).map_err(|message| vec![SpecError { path: String::new(), message }])?;
         let mut problems = Problems::default();
         let spec = Self::read(&document, &mut problems);
+        urls::check(&KeyPath::root(), &document, false, &mut problems);
         let of_keys = problems.take_warnings();
         match (spec, problems.into_errors()) {
             (Some(mut spec), errors) if errors.is_empty() => {

@@ -67,6 +67,10 @@ impl Problems {
         self.warnings.push(format!("{path}: {}", message.into()));
     }
 
+    pub(crate) fn has(&self, path: &KeyPath) -> bool {
+        self.errors.iter().any(|error| error.path == path.0)
+    }
+
     /// Removes the errors of one key.
     pub(crate) fn dismiss(&mut self, path: &KeyPath) {
         self.errors.retain(|error| error.path != path.0);

@@ -452,6 +452,7 @@ mod full {
         let applied =
             cluster.admin.flight.action("ancho.apply", spec(format!("http://{http}/a.csv?token=hunter2"))).await;
         let mut shown = vec![format!("{applied:?}")];
+        assert!(applied.is_err() && shown[0].contains("a secret in a URL would be stored"), "{shown:?}");
         shown.push(format!("{:?}", cluster.admin.flight.action("ancho.datasets", "").await?));
         for sql in [
             "CREATE USR x PASSWORD 'hunter2'",

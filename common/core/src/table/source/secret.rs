@@ -4,7 +4,10 @@ use std::{fmt, ops::Range, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-use crate::runtime::error::{Error, Result};
+use crate::runtime::{
+    error::{Error, Result},
+    redact,
+};
 
 /// A text as written, references included. It is stored and sent in this form, so the value of a variable stays in
 /// the process that reads it; debug output hides a value that was written out.
@@ -62,6 +65,19 @@ impl Secret {
             && user.split_once(':').is_none_or(|(_, password)| password.is_empty())
             && !address.contains([' ', ';'])
             && !["pass", "pwd", "secret", "token"].iter().any(|word| query.contains(word))
+    }
+
+    /// Checks that storing it stores nothing that listings hide in a URL.
+    ///
+    /// # Errors
+    /// Says what to write instead, without quoting the text.
+    pub fn check_urls(&self) -> Result<(), &'static str> {
+        let written = self.resolve_with(|_| Some(String::new())).unwrap_or_else(|_| self.0.clone());
+        if redact::urls(&written) == written {
+            return Ok(());
+        }
+        Err("a secret in a URL would be stored: write a parameter's value as ${secrets:NAME}, and give a user, a \
+             password or a key in the source's own parameters, such as `http_username`")
     }
 
     /// The text with the variables of this process put in.
