@@ -47,19 +47,10 @@ pub enum Values {
     /// The type is inferred from text.
     Text(Guess),
     /// Lists or structs whose type is inferred from text. Each of the `leaves` describes the plain values below a path
-    /// of struct fields. With a string for its type, the column is `JSON`.
+    /// of struct fields.
     Nested { data_type: DataType, leaves: Vec<(Vec<String>, Values)> },
-}
-
-/// The enum is released, so `JSON` has no variant: it is nested values in a string.
-impl Values {
-    pub(crate) fn json() -> Self {
-        Self::Nested { data_type: DataType::Utf8, leaves: Vec::new() }
-    }
-
-    pub(crate) fn is_json(&self) -> bool {
-        matches!(self, Self::Nested { data_type: DataType::Utf8, .. })
-    }
+    /// Values of several kinds, or objects whose keys are data.
+    Json,
 }
 
 /// A part of a file that holds whole rows.

@@ -121,14 +121,14 @@ pub async fn survey(
         return Err(Error::invalid(format!("{from} holds empty files only, which do not tell the columns")));
     }
 
-    let remarks = merger.settle(key, options.infers_only_strings());
+    let remarks = merger.settle(key, options.infers_only_strings);
     let mixed = notes.mixed_spellings();
     let marked = notes.marked_keys(key.iter().filter_map(|name| merger.find(name)));
     for column in mixed.iter().map(|(column, _)| *column).chain(marked) {
         merger.keep_text(column);
     }
     let mut given = Arc::unwrap_or_clone(merger.inspect(&[]).names.unwrap_or_default());
-    if options.infers_only_strings() {
+    if options.infers_only_strings {
         given.extend(merger.keep_all_text());
     }
     let (schema, order) = merger.finish(&from.to_string())?;
@@ -180,23 +180,7 @@ fn inspect_all(
 
 async fn inspect(listed: Listed, options: Arc<ReadOptions>, known: Arc<Known>) -> Result<(Listed, Inspection)> {
     let (file, wanted) = (listed.file.clone(), listed.wanted.clone());
-    let work = async move {
-        Ok::<_, Error>(match options.format {
-            Format::Csv => {
-                let (inspection, notes) = crate::csv::inspect_with_notes(&file, &options, &wanted).await?;
-                (inspection, notes, Vec::new())
-            }
-            Format::Jsonl => {
-                let (inspection, found) = crate::jsonl::inspect_with_notes(&file, &options, &wanted, &known).await?;
-                (inspection, found.notes, found.shapes.into_iter().map(Box::new).map(Detail::Shape).collect())
-            }
-            Format::Parquet => {
-                let (inspection, notes, types) = crate::parquet::inspect_with_notes(&file, &wanted, &known).await?;
-                (inspection, notes, types.into_iter().map(|own| own.map_or(Detail::None, Detail::Marked)).collect())
-            }
-            Format::Vortex => (crate::vortex::inspect(&file, &options, &wanted).await?, Vec::new(), Vec::new()),
-        })
-    };
+    let work = async move { crate::inspect_with_notes(&file, &options, &wanted, &known).await };
     match SpawnedTask::spawn(work).await {
         Ok(inspected) => {
             inspected.map(|(inspection, notes, details)| (Listed { notes, details, ..listed }, inspection))

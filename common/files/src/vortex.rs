@@ -30,7 +30,7 @@ use vortex::{
 
 use super::{
     binary::{Source, join_parts, row_counts},
-    format::{Inspect, Inspection, ReadTask, Split},
+    format::{Inspection, ReadTask, Split},
 };
 
 /// Has all of the library's encodings, and works on the runtime of whoever reads.
@@ -44,7 +44,7 @@ const CONCURRENT_READS: usize = 8;
 ///
 /// # Errors
 /// `Invalid` if the file is corrupt, holds no table or has two columns of one name; those of its store.
-pub async fn inspect(file: &SourceFile, _options: &ReadOptions, _wanted: &Inspect) -> Result<Inspection> {
+pub async fn inspect(file: &SourceFile) -> Result<Inspection> {
     let reader = Reader::new(file.clone());
     let inspection = async {
         let opened = reader.open().await?;

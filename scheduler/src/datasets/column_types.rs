@@ -23,7 +23,7 @@ use crate::{
 /// # Errors
 /// `Invalid`, naming the column whose type is unknown or cannot be stored.
 pub(super) async fn resolve(session: &SessionState, source: &SourceSpec) -> Result<Vec<FieldRef>> {
-    let types = source.read_options().map(|options| options.declared_types()).unwrap_or_default();
+    let types = source.read_options().map(|options| options.column_types).unwrap_or_default();
     declared_fields(session, &types).await
 }
 

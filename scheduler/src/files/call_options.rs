@@ -48,8 +48,8 @@ impl CallOptions {
                 .iter()
                 .map(|field| (field.name().clone(), format!("{} {:?}", field.data_type(), MarkedType::of(field))));
             options.column_types.extend(types);
-            source.format =
-                FileFormat::Files(Box::new(if self.all_varchar { options.with_only_strings() } else { options }));
+            options.infers_only_strings = self.all_varchar;
+            source.format = FileFormat::Files(Box::new(options));
         }
         source
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 use ancho_core::{
     error::{Error, Result},
     parameters::Flags,
-    source::{FileFormat, SourceSpec},
+    source::{FileFormat, ReadOptions, SourceSpec},
 };
 
 use super::workbook::SheetOptions;
@@ -142,7 +142,7 @@ impl FileOptions {
         let nulls = self.null.iter().map(|null| (SourceSpec::NULL_ITEM.to_owned(), null.clone()));
         let mut source = SourceSpec::of(&format!("file://{path}"), params.chain(nulls))?;
         if let Some(options) = source.read_options().filter(|_| self.reads_sheets) {
-            source.format = FileFormat::Files(Box::new(options.for_sheet()));
+            source.format = FileFormat::Files(Box::new(ReadOptions { is_sheet: true, ..options }));
         }
         Ok(source)
     }

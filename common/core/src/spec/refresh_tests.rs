@@ -187,7 +187,7 @@ fn a_file_at_a_url_takes_a_list_for_null_but_no_bare_null() {
     let with = |null: &str| yaml("http://127.0.0.1:1/a.csv", &format!("params: {{csv_null: {null}}}"), "");
     let options = read(&with("['-', '..']")).0.source.read_options().unwrap();
     assert_eq!(options.csv.null.as_deref(), Some("-"));
-    assert_eq!(options.more_nulls().collect::<Vec<_>>(), [".."]);
+    assert_eq!(options.more_nulls, [".."]);
     let problem = refusal(&with("NULL"));
     assert!(problem.contains("csv_null: a single value is needed"), "{problem}");
 }

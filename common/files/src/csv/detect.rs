@@ -106,7 +106,7 @@ pub(super) fn head(
         chosen = reconsider_comma(&samples, &wanted)?;
     }
     let detects = dialect.has_header && dialect.skip_rows.is_none();
-    if dialect.comment.is_none() && !options.pads_rows() {
+    if dialect.comment.is_none() && !options.pads_rows {
         let is_new = wanted.types && detects && wanted.names.is_none();
         check_comments(&samples, chosen, (bytes, last), above, is_new)?;
     }
@@ -125,11 +125,11 @@ pub(super) fn head(
         let (skipped, is_new) =
             (lines_above(first), wanted.types && !first.filled().any(|name| is_expected(name, &wanted)));
         let as_header = format!("set {CSV_SKIP_ROWS} to {skipped} if it is the header");
-        let is_open = is_new && sample.dropped.is_empty() && options.rows_after_header() == 0;
+        let is_open = is_new && sample.dropped.is_empty() && options.rows_after_header == 0;
         let looks = if is_open { header::first_record(&sample) } else { First::Header };
         let repeats = || first.filled().collect::<HashSet<_>>().len() < first.filled().count();
-        if detects && looks == First::Row && (options.detects_header() || repeats()) {
-            if !options.detects_header() {
+        if detects && looks == First::Row && (options.detects_header || repeats()) {
+            if !options.detects_header {
                 let message = format!(
                     "this line is like the rows below; set {CSV_HAS_HEADER} to false if it is one, or {as_header}"
                 );
@@ -145,7 +145,7 @@ pub(super) fn head(
             notes.extend(title::check_dropped(&sample, is_known, &lines_above)?);
             notes.extend(title::check_kept(&sample, bytes, wanted.types && !is_known, &lines_above)?);
         }
-        if has_header && looks != First::Header && (looks != First::Unknown || options.detects_header()) {
+        if has_header && looks != First::Header && (looks != First::Unknown || options.detects_header) {
             let line = skipped + 1;
             notes.push(Note::of_file(format!(
                 "line {line} is read as the header; if it is a row, set {CSV_HAS_HEADER} to false"
@@ -158,7 +158,7 @@ pub(super) fn head(
         }
     }
     let mut subheader_end = 0;
-    if has_header && wanted.types && options.rows_after_header() == 0 {
+    if has_header && wanted.types && options.rows_after_header == 0 {
         let lines = header::subheaders(&sample);
         if let (Some(top), Some(bottom)) = (lines.first(), lines.last()) {
             subheader_end = lines_above(bottom) + 1;
@@ -172,7 +172,7 @@ pub(super) fn head(
     }
     let mut head = describe(sample, has_header, is_literal, &wanted)?;
     header::make_distinct(&mut head.names, &mut notes);
-    head.format.pads = options.pads_rows();
+    head.format.pads = options.pads_rows;
     Ok(Some(Head { subheader_end, notes, ..head }))
 }
 

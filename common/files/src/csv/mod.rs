@@ -60,12 +60,6 @@ struct Layout {
 ///
 /// # Errors
 /// The file is not valid CSV, or its dialect is ambiguous; the message names it and the line.
-pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
-    let chunks = Chunks::open(file, options).await?;
-    Ok(Box::pin(inspect_chunks(chunks, file, &Arc::new(options.clone()), wanted)).await?.0)
-}
-
-/// As [`inspect`], with checks that serve only the notes and may read the file again.
 pub(crate) async fn inspect_with_notes(
     file: &SourceFile,
     options: &ReadOptions,
@@ -228,7 +222,7 @@ async fn read_head(chunks: &mut Chunks, options: &ReadOptions, wanted: &Inspect)
     chunks.take(head.header.len()).text()?;
     // Empty rows count too, or a row of values would be skipped in their place.
     let mut syntax = Syntax { skip_blank_lines: false, ..head.format.syntax };
-    let mut rows = options.rows_after_header();
+    let mut rows = options.rows_after_header;
     while rows > 0 {
         let Some(skipped) = chunks.next(&mut syntax, rows).await? else { break };
         rows -= skipped.rows;

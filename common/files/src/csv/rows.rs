@@ -90,7 +90,7 @@ pub(super) fn is_missing(value: &str, options: &ReadOptions) -> bool {
     match &options.csv.null {
         // Quotes tell a number from the text for NULL.
         Some(null) => {
-            (value == null || options.more_nulls().any(|more| more == value))
+            (value == null || options.more_nulls.iter().any(|more| more == value))
                 && !value.is_empty()
                 && value.parse::<f64>().is_err()
         }
@@ -154,13 +154,13 @@ impl RowFormat {
         mut visit: impl FnMut(Table<'_>, &[usize]),
     ) -> Result<(), Fault> {
         let mut tokenizer = Tokenizer::new(self.syntax, text.as_bytes(), true);
-        let (mut fields, nulls) = (Fields::default(), Vec::from_iter(options.more_nulls()));
+        let mut fields = Fields::default();
         loop {
             let starts = self.tokenize(&mut tokenizer, &mut fields, GUESS_ROWS)?;
             if starts.is_empty() {
                 return Ok(());
             }
-            visit(Table::new(text, &fields, self.columns, options, &nulls)?, &starts);
+            visit(Table::new(text, &fields, self.columns, options)?, &starts);
         }
     }
 
@@ -178,8 +178,7 @@ impl RowFormat {
         let spans = Vec::with_capacity((rows * self.columns).min(text.len()) + self.trailing + 1);
         let mut fields = Fields { spans, unescaped: Vec::new() };
         let starts = self.tokenize(&mut tokenizer, &mut fields, rows)?;
-        let nulls = Vec::from_iter(options.more_nulls());
-        let table = Table::new(text, &fields, self.columns, options, &nulls)?;
+        let table = Table::new(text, &fields, self.columns, options)?;
         let arrays = task.schema.fields().iter().zip(&task.columns).map(|(field, &column)| {
             let keep_empty = can_be_empty(field.data_type()) && !options.csv.quoted_is_null;
             let reading = readings.get(&column).filter(|_| !can_be_empty(field.data_type()));
@@ -261,21 +260,15 @@ pub(super) struct Table<'a> {
     columns: usize,
     /// The unquoted text of NULL.
     null: &'a str,
-    more_nulls: &'a [&'a str],
+    more_nulls: &'a [String],
 }
 
 impl<'a> Table<'a> {
-    fn new(
-        text: &'a str,
-        fields: &'a Fields,
-        columns: usize,
-        options: &'a ReadOptions,
-        more_nulls: &'a [&'a str],
-    ) -> Result<Self, Fault> {
+    fn new(text: &'a str, fields: &'a Fields, columns: usize, options: &'a ReadOptions) -> Result<Self, Fault> {
         let unescaped = simdutf8::basic::from_utf8(&fields.unescaped)
             .map_err(|_| Fault::new(0, "a quoted value is not valid UTF-8 without its escape characters"))?;
         let null = options.csv.null.as_deref().unwrap_or("");
-        Ok(Self { text, unescaped, spans: &fields.spans, columns, null, more_nulls })
+        Ok(Self { text, unescaped, spans: &fields.spans, columns, null, more_nulls: &options.more_nulls })
     }
 
     pub fn rows(self) -> impl Iterator<Item = Self> {
@@ -296,7 +289,8 @@ impl<'a> Table<'a> {
             let span = row[column];
             let source = if span.kind == Kind::Unescaped { self.unescaped } else { self.text };
             let value = &source[span.range()];
-            let is_null = (span.kind == Kind::Plain && (value == self.null || self.more_nulls.contains(&value)))
+            let is_null = (span.kind == Kind::Plain
+                && (value == self.null || self.more_nulls.iter().any(|null| null == value)))
                 || (value.is_empty() && (!keep_empty || span.kind == Kind::Missing));
             (!is_null).then_some(value)
         })

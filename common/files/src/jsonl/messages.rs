@@ -77,11 +77,8 @@ pub fn infer(texts: &[&str]) -> Vec<Field> {
     }
     keys.settle();
     let columns = keys.join_spellings(None).0.entries.into_iter().map(|(key, shape)| {
-        let values = shape.into_column();
-        if values.is_json() {
-            return TextType::Json.mark(Field::new(key, DataType::Utf8View, true));
-        }
-        let data_type = match values {
+        let data_type = match shape.into_column() {
+            Values::Json => return TextType::Json.mark(Field::new(key, DataType::Utf8View, true)),
             Values::Text(guess) => guess.data_type().unwrap_or(DataType::Utf8),
             Values::Typed { data_type, .. } | Values::Nested { data_type, .. } => data_type,
         };

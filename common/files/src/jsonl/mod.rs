@@ -110,7 +110,7 @@ pub(crate) async fn inspect_with_notes(
     let mut chunks = Chunks::open(file, options).await?;
     let structure = Structure::detect(&mut chunks, file.name(), options, known).await?;
     let likely = walk::likely_path(chunks.window(HEAD_BYTES).await?.0);
-    let mut likely = likely.filter(|path| options.json_path().as_ref() != Some(path));
+    let mut likely = likely.filter(|path| options.json_path.as_ref() != Some(path));
     let (mut records, whole) = (structure.records(), structure.whole_columns(known));
     let mut splits = Splits::new(file, &chunks, structure.is_divisible());
     let inference = Arc::new(Inference {
@@ -127,8 +127,8 @@ pub(crate) async fn inspect_with_notes(
             Ok(Some(chunk)) => chunk,
             Ok(None) => break,
             // The document is too large for a row, or lacks the stated path.
-            Err(error) if rows == 0 && !(options.json_path().is_some() && records.has_arrived()) => {
-                if likely.is_none() && options.json_path().is_none() {
+            Err(error) if rows == 0 && !(options.json_path.is_some() && records.has_arrived()) => {
+                if likely.is_none() && options.json_path.is_none() {
                     likely = chunks.window(MAX_RECORD_BYTES).await.ok().and_then(|(bytes, _)| walk::likely_path(bytes));
                 }
                 return Err(with_path_advice(error, likely.as_ref()));
@@ -150,7 +150,7 @@ pub(crate) async fn inspect_with_notes(
         merge(file, &mut keys, done)?;
     }
     let (keys, aliases) = keys.join_spellings(wanted.names.as_deref());
-    let is_document = rows == 1 && structure.has_objects() && options.json_path().is_none();
+    let is_document = rows == 1 && structure.has_objects() && options.json_path.is_none();
     let mut notes = remedies(structure, &keys, likely.filter(|_| is_document).as_ref());
     let (keys, shapes): (Vec<_>, Vec<_>) = keys.entries.into_iter().unzip();
     let columns = text::fill_names(keys.clone()).into_iter().zip(&shapes);

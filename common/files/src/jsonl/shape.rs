@@ -390,8 +390,8 @@ impl Shape {
     /// Dates are told in full too, so that a stored column of strings can keep its type.
     pub(crate) fn into_column(self) -> Values {
         match self.form {
-            Form::Json(_) => Values::json(),
-            Form::Struct(keys) if keys.entries.is_empty() => Values::json(),
+            Form::Json(_) => Values::Json,
+            Form::Struct(keys) if keys.entries.is_empty() => Values::Json,
             Form::Strings(strings) => strings.into_guess().map_or_else(|| plain(DataType::Utf8), Values::Text),
             form => form.into_values(),
         }

@@ -63,10 +63,10 @@ impl Structure {
     /// From the start of the file, of which nothing is consumed.
     pub async fn detect(chunks: &mut Chunks, file: &str, options: &ReadOptions, known: &Known) -> Result<Self> {
         let head = chunks.window(HEAD_BYTES).await?.0;
-        let (has_arrays, stated) = (head.trim_ascii_start().starts_with(b"["), options.json_path());
+        let (has_arrays, stated) = (head.trim_ascii_start().starts_with(b"["), options.json_path.clone());
         let is_named = file.rsplit('/').next().is_some_and(is_geojson_name);
         // Earlier releases read a collection as one row, and a table that has its columns goes on doing so.
-        let is_geojson = (options.is_geojson() || is_named) && known.field(FEATURES).is_none();
+        let is_geojson = (options.is_geojson || is_named) && known.field(FEATURES).is_none();
         let mut path = stated.clone().or_else(|| (!are_lines(head)).then(JsonPath::default));
         let may_be_collection =
             ["\"FeatureCollection\"", "\"features\""].iter().any(|word| memmem::find(head, word.as_bytes()).is_some());
@@ -77,7 +77,7 @@ impl Structure {
             }
         }
         let first = first_record(chunks, path.as_ref()).await?.0;
-        let row = match (options.json_column(), first.as_deref().map(|first| (value::kind(first), first))) {
+        let row = match (options.json_column.as_deref(), first.as_deref().map(|first| (value::kind(first), first))) {
             (Some(name), _) => Row::Whole(name.to_owned()),
             (_, Some((Kind::Object, first))) if is_geojson || stated.is_some() => Row::of_object(first),
             (_, Some((Kind::Array, first))) if has_arrays || path.is_some() => Row::of_array(first, options),

@@ -105,6 +105,7 @@ async fn types_hold_all_values() {
         let text = format!("{{\"v\":{first}}}\n{{\"v\":{second}}}\n");
         let inspection = inspected(text.as_bytes(), &ReadOptions::new(Format::Jsonl)).await.unwrap();
         let found = match &inspection.columns[0].values {
+            Values::Json => DataType::Utf8,
             Values::Typed { data_type, .. } | Values::Nested { data_type, .. } => data_type.clone(),
             Values::Text(guess) => guess.data_type().unwrap(),
         };

@@ -41,7 +41,7 @@ pub(crate) fn extensions(options: &ReadOptions) -> &'static [&'static str] {
         Format::Parquet => &["parquet", "parq", "pq"],
         Format::Csv if options.csv.delimiter == Some(b'\t') => &["tsv", "tab", "csv"],
         Format::Csv => &["csv"],
-        Format::Jsonl if options.is_geojson() => &["geojson", "geojsonl", "json", "jsonl", "ndjson"],
+        Format::Jsonl if options.is_geojson => &["geojson", "geojsonl", "json", "jsonl", "ndjson"],
         Format::Jsonl => &["jsonl", "ndjson", "json"],
         Format::Vortex => &["vortex"],
     }

@@ -70,6 +70,7 @@ impl Merged {
                 self.required_in += usize::from(!nullable);
                 self.add_typed(file, data_type);
             }
+            Values::Json => self.add_typed(file, &DataType::Utf8),
             Values::Nested { data_type, leaves } => {
                 self.add_typed(file, data_type);
                 for (path, values) in leaves {
@@ -90,7 +91,8 @@ impl Merged {
         let may_be_json = !is_key && self.text.is_none();
         let notes = shape.notes(&self.name, may_be_json, with_files);
         let values = shape.into_column();
-        let detail = if may_be_json && values.is_json() { Detail::Marked(TextType::Json) } else { Detail::None };
+        let detail =
+            if may_be_json && matches!(values, Values::Json) { Detail::Marked(TextType::Json) } else { Detail::None };
         self.add("of JSON", &values, detail);
         notes
     }

@@ -39,7 +39,7 @@ pub(super) fn first_unkept<'a>(values: impl ExactSizeIterator<Item = Option<&'a 
 pub(super) fn surely_keeps(to: &DataType, values: &Values) -> bool {
     let to = value_type(to);
     match (values, to) {
-        _ if values.is_json() => !can_change(to) && !to.is_nested(),
+        (Values::Json, _) => !can_change(to) && !to.is_nested(),
         (Values::Nested { leaves, .. }, _) => {
             leaves.iter().all(|(path, leaf)| below(to, path).is_none_or(|to| surely_keeps(to, leaf)))
         }

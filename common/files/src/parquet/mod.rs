@@ -43,14 +43,10 @@ use super::{
 pub const INFINITE_TIMES: &str = "infinite times";
 
 /// The columns and splits of a file, from its footer. If types are wanted, INT96 values may be read for their unit.
+/// Also returns for each column whether it is `JSON` or `UUID`.
 ///
 /// # Errors
 /// `Invalid` if the file is corrupt or has two columns of one name; those of its store.
-pub async fn inspect(file: &SourceFile, _options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
-    Ok(inspect_with_notes(file, wanted, &Known::default()).await?.0)
-}
-
-/// Also returns for each column whether it is `JSON` or `UUID`.
 pub(crate) async fn inspect_with_notes(
     file: &SourceFile,
     wanted: &Inspect,

@@ -36,10 +36,10 @@ use super::{
             Source,
             fixtures::{file, load},
         },
+        inspect,
     },
     INFINITE_TIMES,
     footer::Footer,
-    inspect,
     leaves::SPARK_SCHEMA_KEY,
     prune,
 };
@@ -93,7 +93,7 @@ async fn types(file: &SourceFile) -> Vec<DataType> {
     let found = inspect(file, &ReadOptions::new(Format::Parquet), &wanted).await.unwrap();
     let types = found.columns.into_iter().map(|column| match column.values {
         Values::Typed { data_type, .. } => data_type,
-        Values::Text(_) | Values::Nested { .. } => panic!("Parquet has types"),
+        Values::Text(_) | Values::Nested { .. } | Values::Json => panic!("Parquet has types"),
     });
     types.collect()
 }

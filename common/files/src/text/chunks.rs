@@ -141,8 +141,8 @@ impl Chunks {
         if encoding != UTF_8 {
             input = encoding::transcode(encoding, input);
         }
-        if options.footer_lines() > 0 {
-            input = footer::without(options.footer_lines(), name, input);
+        if options.footer_lines > 0 {
+            input = footer::without(options.footer_lines, name, input);
         }
         let mut chunks = Self::new(name, options, input);
         chunks.origin.encoding = encoding;

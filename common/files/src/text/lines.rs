@@ -12,7 +12,7 @@ pub enum LineCount {
 
 impl LineCount {
     pub fn of(options: &ReadOptions) -> Self {
-        if options.is_sheet() { Self::Sheet } else { Self::Text }
+        if options.is_sheet { Self::Sheet } else { Self::Text }
     }
 
     /// The line breaks in a text that starts with a record.

@@ -35,6 +35,7 @@ async fn load(bytes: &[u8], format: Format) -> anyhow::Result<()> {
     let found = inspect(&file, &options, &Inspect { types: true, skip_empty_rows: true, ..Inspect::default() }).await?;
     let fields = found.columns.iter().map(|column| {
         let data_type = match &column.values {
+            Values::Json => DataType::Utf8,
             Values::Typed { data_type, .. } | Values::Nested { data_type, .. } => data_type.clone(),
             Values::Text(guess) => guess.data_type().unwrap_or(DataType::Utf8),
         };

@@ -29,6 +29,7 @@ const FORMATS: &[(&str, &[&str])] = &[
         &[
             "common/core/src/spec",
             "common/core/src/table/source",
+            "common/core/src/table/stored/read_options.rs",
             "common/core/src/table/stored/remote.rs",
             "common/core/src/table/stored/s3.rs",
             "common/core/src/values/convert",

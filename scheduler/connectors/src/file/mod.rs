@@ -15,7 +15,6 @@ use ancho_core::{
     source::{Location, ReadOptions, SourceSpec},
     tree::PlanTree,
 };
-use ancho_files::{BadRow, Sieve, made_up_for};
 use ancho_files::{Columns, Survey, is_text, listing, scan::FileOrigin, survey};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
@@ -29,11 +28,10 @@ use futures::future::BoxFuture;
 use object_store::{ObjectMeta, ObjectStore};
 
 use self::provider::FileTable;
-pub use self::{listed::with_file_names, splits::first_null};
 pub use self::{
-    listed::{Listing, with_last_modified},
+    listed::{Listing, with_file_names, with_last_modified},
     misfit::{first_misfit, why_no_time},
-    splits::{SplitReader, Splits},
+    splits::{SplitReader, Splits, first_null},
 };
 use crate::connector::Connector;
 

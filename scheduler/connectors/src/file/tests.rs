@@ -10,7 +10,15 @@ use datafusion::{
 };
 use tempfile::TempDir;
 
-use super::{compat::open, *};
+use super::*;
+
+async fn open(source: &SourceSpec, columns: Columns) -> Result<FileTable> {
+    open_all(source, std::slice::from_ref(&source.from), columns, &[]).await
+}
+
+async fn table(source: &SourceSpec) -> Result<Arc<dyn TableProvider>> {
+    Listing::of(source).await?.open(Columns::Inferred { declared: Vec::new(), stored: None }).await
+}
 
 fn hive() -> TempDir {
     let directory = tempfile::tempdir().unwrap();
@@ -48,7 +56,6 @@ async fn rows(table: Arc<dyn TableProvider>, sql: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn the_value_that_keeps_a_column_from_a_type_is_named() {
-    let session = SessionContext::new().state();
     let seconds = DataType::Timestamp(arrow::datatypes::TimeUnit::Second, None);
     for (rows, stored, expected) in [
         ("2024-01-01 11:00:00,2\nlate,3\n", None, &["2.csv", "line 3", "`late`"][..]),
@@ -60,7 +67,7 @@ async fn the_value_that_keeps_a_column_from_a_type_is_named() {
     ] {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("2.csv"), format!("t,v\n{rows}")).unwrap();
-        let files = table(&session, &source(&directory, "", &[])).await.unwrap();
+        let files = table(&source(&directory, "", &[])).await.unwrap();
         let why = match stored {
             Some(stored) => first_misfit(files.as_ref(), "t", stored).await,
             None => why_no_time(files.as_ref(), "t", None).await,
@@ -72,7 +79,7 @@ async fn the_value_that_keeps_a_column_from_a_type_is_named() {
 
 #[tokio::test]
 async fn files_and_their_directories_are_one_table() {
-    let (directory, session) = (hive(), SessionContext::new().state());
+    let directory = hive();
     let all = "SELECT * FROM t ORDER BY id";
     for (path, params, sql, expected) in [
         ("", &[][..], all, &["1,x,,2024,north", "2,y,,2025,a/b c", "3,,z,2025,"][..]),
@@ -83,7 +90,7 @@ async fn files_and_their_directories_are_one_table() {
         ("year=2024/*/*.csv", &[], all, &["1,x,2024,north"]),
         ("year=2024/region=north/a.csv", &[], all, &["1,x"]),
     ] {
-        let table = table(&session, &source(&directory, path, params)).await.unwrap();
+        let table = table(&source(&directory, path, params)).await.unwrap();
         assert_eq!(rows(table, sql).await, expected, "{path}: {sql}");
     }
 }
@@ -91,7 +98,7 @@ async fn files_and_their_directories_are_one_table() {
 #[tokio::test]
 async fn filters_prune_directories() {
     let (directory, session) = (hive(), SessionContext::new().state());
-    let table = table(&session, &source(&directory, "", &[])).await.unwrap();
+    let table = table(&source(&directory, "", &[])).await.unwrap();
     for (filter, files) in
         [(col("year").eq(lit(2024_i64)), 1), (col("region").is_not_null(), 2), (col("id").is_null(), 3)]
     {
@@ -109,18 +116,9 @@ async fn a_directory_value_of_another_type_names_file_and_column() {
 }
 
 #[tokio::test]
-async fn a_caller_chooses_columns_and_types() {
-    let (directory, session) = (hive(), SessionContext::new().state());
-    let fields = [("year", DataType::Utf8), ("absent", DataType::Int32), ("id", DataType::Float64)];
-    let schema = Arc::new(Schema::new(fields.map(|(name, data_type)| Field::new(name, data_type, true)).to_vec()));
-    let table = table_as(&session, &source(&directory, "", &[]), |_| Ok(schema)).await.unwrap();
-    assert_eq!(rows(table, "SELECT * FROM t ORDER BY id").await, ["2024,,1.0", "2025,,2.0", "2025,,3.0"]);
-}
-
-#[tokio::test]
 async fn text_files_can_be_kept_in_order() {
-    let (directory, session) = (hive(), SessionContext::new().state());
-    let table = table(&session, &source(&directory, "", &[])).await.unwrap();
+    let directory = hive();
+    let table = table(&source(&directory, "", &[])).await.unwrap();
     let plan = LogicalPlanBuilder::scan("t", provider_as_source(table), None).unwrap().build().unwrap();
     let LogicalPlan::TableScan(scan) = in_file_order(plan).unwrap() else { panic!("not a scan") };
     let table = source_as_provider(&scan.source).unwrap();

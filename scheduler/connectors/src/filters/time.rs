@@ -169,15 +169,6 @@ impl TimeColumn {
         self.value().gt_eq(self.literal(from))
     }
 
-    /// The same with a part that a source can evaluate for strings, too. Those that sort before it are not checked.
-    #[must_use]
-    pub fn pushable_at_or_after(&self, from: Position) -> Expr {
-        match self.text_bound(from) {
-            Some(bound) => bound.and(self.at_or_after(from)),
-            None => self.at_or_after(from),
-        }
-    }
-
     /// For strings, a comparison with a literal that all rows from `from` on pass, whatever their offsets are.
     #[must_use]
     pub fn text_bound(&self, from: Position) -> Option<Expr> {

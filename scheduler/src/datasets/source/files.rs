@@ -63,7 +63,8 @@ fn reads_alike(a: &SourceSpec, b: &SourceSpec) -> bool {
     let relevant = |source: &SourceSpec| {
         let mut options = source.read_options()?;
         options.csv.delimiter = options.csv.delimiter.or(Some(b','));
-        Some((options.format, options.encoding, options.csv, options.text, options.column_types))
+        (options.compression, options.extension, options.hive_partitioning) = (None, None, true);
+        Some(options)
     };
     relevant(a) == relevant(b)
 }

@@ -123,23 +123,23 @@ fn write_options(target: &SourceSpec) -> Result<ReadOptions> {
     let for_reading = [
         ("file_extension", options.extension.is_some()),
         ("hive_partitioning_enabled (hive_partitioning)", !options.hive_partitioning),
-        ("csv_has_header (header) 'auto'", options.detects_header()),
+        ("csv_has_header (header) 'auto'", options.detects_header),
         ("an empty csv_quote (quote)", options.csv.quote == ancho_core::source::CsvDialect::NO_QUOTE),
-        ("csv_null_padding (null_padding)", options.pads_rows()),
-        ("csv_skip_footer (skip_footer)", options.footer_lines() > 0),
-        ("a list for csv_null (null)", options.more_nulls().next().is_some()),
-        ("csv_skip_after_header (skip_after_header)", options.rows_after_header() > 0),
+        ("csv_null_padding (null_padding)", options.pads_rows),
+        ("csv_skip_footer (skip_footer)", options.footer_lines > 0),
+        ("a list for csv_null (null)", !options.more_nulls.is_empty()),
+        ("csv_skip_after_header (skip_after_header)", options.rows_after_header > 0),
         ("csv_skip_rows (skip)", options.csv.skip_rows.is_some()),
         ("csv_date_format (date_format)", options.text.date_format.is_some()),
         ("csv_timestamp_format (timestamp_format)", options.text.timestamp_format.is_some()),
         ("csv_decimal_separator (decimal_separator)", options.text.decimal_comma.is_some()),
-        ("json_path", options.json_path().is_some()),
-        ("json_column", options.json_column().is_some()),
+        ("json_path", options.json_path.is_some()),
+        ("json_column", options.json_column.is_some()),
     ];
     if let Some((name, _)) = for_reading.iter().find(|(_, given)| *given) {
         return Err(Error::invalid(format!("{name} is an option for reading files; remove it from COPY TO")));
     }
-    if options.is_geojson() {
+    if options.is_geojson {
         return Err(Error::unsupported("writing GeoJSON is not supported; use the format jsonl, parquet or csv"));
     }
     let is_utf8 = |label: &str| ["utf-8", "utf8"].iter().any(|utf8| label.eq_ignore_ascii_case(utf8));

@@ -10,7 +10,7 @@ use super::{
     data_format::{Format, GEOJSON, format_name},
     json_path::{JSON_PATH, JsonPath},
     options::{
-        AUTO_HEADER, Compression, CsvDialect, JSON_COLUMN, NULL_PADDING, ReadOptions, SKIP_AFTER_HEADER, SKIP_FOOTER,
+        Compression, CsvDialect, HAS_HEADER, JSON_COLUMN, NULL_PADDING, ReadOptions, SKIP_AFTER_HEADER, SKIP_FOOTER,
     },
 };
 use crate::{
@@ -75,21 +75,23 @@ pub(super) fn read_format(
     let footer = checked(params, SKIP_FOOTER, problems, |text| {
         text.parse::<usize>().ok().filter(|lines| *lines <= 10_000).ok_or("write a number of lines from 0 to 10000")
     });
-    options.set_newer(SKIP_FOOTER, footer.unwrap_or(0));
-    options.set_newer(NULL_PADDING, params.boolean(NULL_PADDING, problems).is_some_and(|(_, pads)| pads).into());
+    options.footer_lines = footer.unwrap_or(0);
+    options.pads_rows = params.boolean(NULL_PADDING, problems).is_some_and(|(_, pads)| pads);
     let nulls = read_nulls(params, &options.csv, problems);
-    options.set_nulls(&nulls);
+    // An empty field is NULL by default, so the empty string counts only beside another.
+    if let Some(first) = nulls.iter().find(|null| !null.is_empty()) {
+        options.more_nulls = nulls.iter().filter(|null| *null != first).cloned().collect();
+        options.csv.null = Some(first.clone());
+    }
     let below_header = checked(params, SKIP_AFTER_HEADER, problems, |text| {
         text.parse::<usize>().map_err(|_| "write a number of rows, 0 or more")
     });
-    options.set_newer(SKIP_AFTER_HEADER, below_header.unwrap_or(0));
-    let json_path = checked(params, JSON_PATH, problems, |text| JsonPath::parse(text).map(|path| path.to_string()));
-    let json_column = checked(params, JSON_COLUMN, problems, |name| {
+    options.rows_after_header = below_header.unwrap_or(0);
+    options.json_path = checked(params, JSON_PATH, problems, JsonPath::parse);
+    options.json_column = checked(params, JSON_COLUMN, problems, |name| {
         Some(name.to_owned()).filter(|name| !name.is_empty()).ok_or("write the name of a column")
     });
-    let is_json = json_path.is_some() || json_column.is_some();
-    options.set_newer_text(JSON_PATH, json_path);
-    options.set_newer_text(JSON_COLUMN, json_column);
+    let is_json = options.json_path.is_some() || options.json_column.is_some();
     let tsv_has_header = params.boolean("tsv_has_header", problems);
     let stated = params.get("file_format").is_some();
     let name = if stated {
@@ -114,8 +116,8 @@ pub(super) fn read_format(
     refuse_inapplicable(params, format, problems);
     let Some(format) = format else { return Some(FileFormat::Snapshot) };
     options.format = format;
-    options.set_newer(GEOJSON, (name == GEOJSON).into());
-    options.set_newer(AUTO_HEADER, (format == Format::Csv && detects_header(params)).into());
+    options.is_geojson = name == GEOJSON;
+    options.detects_header = format == Format::Csv && detects_header(params);
     if name == "tsv" {
         let delimiter = *options.csv.delimiter.get_or_insert(b'\t');
         if stated && delimiter != b'\t' {
@@ -130,7 +132,7 @@ pub(super) fn read_format(
         }
         options.csv.has_header = has_header;
     }
-    if options.rows_after_header() > 0 && !options.csv.has_header {
+    if options.rows_after_header > 0 && !options.csv.has_header {
         problems.add(&params.path(SKIP_AFTER_HEADER), "the files have no header: write `csv_skip_rows`");
     }
     Some(FileFormat::of(options, rows_to_infer))
@@ -140,7 +142,7 @@ pub(super) fn read_format(
 fn refuse_inapplicable(params: &mut Fields<'_>, format: Option<Format>, problems: &mut Problems) {
     let actual = format.map_or_else(|| "the source is a snapshot".to_owned(), |f| format!("the files are {f}"));
     // It suits any format, so `ancho import` gives it before it knows one.
-    let exempt = detects_header(params).then_some(AUTO_HEADER);
+    let exempt = detects_header(params).then_some(HAS_HEADER);
     for (keys, purpose, formats) in SCOPES {
         if format.is_some_and(|format| formats.contains(&format)) {
             continue;
@@ -183,7 +185,7 @@ fn read_options(params: &mut Fields<'_>, problems: &mut Problems) -> ReadOptions
 }
 
 fn detects_header(params: &mut Fields<'_>) -> bool {
-    params.get(AUTO_HEADER).is_some_and(|(_, value)| value.as_str() == Some("auto"))
+    params.get(HAS_HEADER).is_some_and(|(_, value)| value.as_str() == Some("auto"))
 }
 
 fn read_dialect(params: &mut Fields<'_>, problems: &mut Problems) -> CsvDialect {

@@ -1,10 +1,7 @@
 //! The options by which files are read.
 use serde::{Deserialize, Serialize};
 
-use super::{
-    data_format::{Format, GEOJSON},
-    json_path::{JSON_PATH, JsonPath},
-};
+use super::{data_format::Format, json_path::JsonPath};
 use crate::values::convert::TextRules;
 
 /// The compression of a whole text file.
@@ -32,8 +29,7 @@ impl Compression {
 }
 
 /// Everything that a source says about reading its files.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadOptions {
     /// `file_format`.
     pub format: Format,
@@ -51,6 +47,26 @@ pub struct ReadOptions {
     pub text: TextRules,
     /// The columns whose SQL type a dataset declares, each with that type as written.
     pub column_types: Vec<(String, String)>,
+    /// `csv_has_header: auto`: the lines of a CSV file tell which of them are a header.
+    pub detects_header: bool,
+    /// `csv_null_padding`.
+    pub pads_rows: bool,
+    /// `csv_skip_footer`.
+    pub footer_lines: usize,
+    /// `csv_skip_after_header`.
+    pub rows_after_header: usize,
+    /// The strings of `csv_null` besides [`CsvDialect::null`].
+    pub more_nulls: Vec<String>,
+    /// `json_path`.
+    pub json_path: Option<JsonPath>,
+    /// `json_column`: the name of the only column, which has each row as JSON.
+    pub json_column: Option<String>,
+    /// `file_format: geojson`.
+    pub is_geojson: bool,
+    /// The text is a workbook's sheet, whose rows count as one line each, whatever line breaks their cells have.
+    pub is_sheet: bool,
+    /// `all_varchar`: the columns of a CSV file are strings, unless they are declared.
+    pub infers_only_strings: bool,
 }
 
 impl ReadOptions {
@@ -66,123 +82,25 @@ impl ReadOptions {
             csv: CsvDialect::default(),
             text: TextRules::default(),
             column_types: Vec::new(),
+            detects_header: false,
+            pads_rows: false,
+            footer_lines: 0,
+            rows_after_header: 0,
+            more_nulls: Vec::new(),
+            json_path: None,
+            json_column: None,
+            is_geojson: false,
+            is_sheet: false,
+            infers_only_strings: false,
         }
     }
 }
 
-pub(super) const AUTO_HEADER: &str = "csv_has_header";
+pub(super) const HAS_HEADER: &str = "csv_has_header";
 pub(super) const NULL_PADDING: &str = "csv_null_padding";
 pub(super) const SKIP_FOOTER: &str = "csv_skip_footer";
 pub(super) const SKIP_AFTER_HEADER: &str = "csv_skip_after_header";
 pub(super) const JSON_COLUMN: &str = "json_column";
-const SHEET: &str = "sheet";
-const ALL_STRINGS: &str = "all_varchar";
-const NULL_ENTRY: &str = "more_null=";
-
-/// Released programs build the struct, so newer options are entries of `column_types` with an empty name.
-impl ReadOptions {
-    /// `csv_has_header: auto`
-    #[must_use]
-    pub fn detects_header(&self) -> bool {
-        self.newer(AUTO_HEADER) > 0
-    }
-
-    #[must_use]
-    pub fn pads_rows(&self) -> bool {
-        self.newer(NULL_PADDING) > 0
-    }
-
-    #[must_use]
-    pub fn footer_lines(&self) -> usize {
-        self.newer(SKIP_FOOTER)
-    }
-
-    #[must_use]
-    pub fn rows_after_header(&self) -> usize {
-        self.newer(SKIP_AFTER_HEADER)
-    }
-
-    /// The strings of `csv_null` besides [`CsvDialect::null`].
-    pub fn more_nulls(&self) -> impl Iterator<Item = &str> {
-        self.entries().filter_map(|entry| entry.strip_prefix(NULL_ENTRY))
-    }
-
-    /// An empty field is NULL by default, so the empty string counts only beside another.
-    pub(super) fn set_nulls(&mut self, nulls: &[String]) {
-        let Some(first) = nulls.iter().find(|null| !null.is_empty()) else { return };
-        let others = nulls.iter().filter(|null| *null != first);
-        self.column_types.extend(others.map(|null| (String::new(), format!("{NULL_ENTRY}{null}"))));
-        self.csv.null = Some(first.clone());
-    }
-
-    /// `json_path`
-    #[must_use]
-    pub fn json_path(&self) -> Option<JsonPath> {
-        JsonPath::parse(self.newer_text(JSON_PATH)?).ok()
-    }
-
-    /// `json_column`: the name of the only column, which has each row as JSON.
-    #[must_use]
-    pub fn json_column(&self) -> Option<&str> {
-        self.newer_text(JSON_COLUMN)
-    }
-
-    #[must_use]
-    pub fn is_geojson(&self) -> bool {
-        self.newer(GEOJSON) > 0
-    }
-
-    /// The text is a workbook's sheet, whose rows count as one line each, whatever line breaks their cells have.
-    #[must_use]
-    pub fn is_sheet(&self) -> bool {
-        self.newer(SHEET) > 0
-    }
-
-    #[must_use]
-    pub fn for_sheet(mut self) -> Self {
-        self.set_newer(SHEET, 1);
-        self
-    }
-
-    /// The columns of a CSV file are strings, unless they are declared. Only an inspection heeds it.
-    #[must_use]
-    pub fn infers_only_strings(&self) -> bool {
-        self.newer(ALL_STRINGS) > 0
-    }
-
-    #[must_use]
-    pub fn with_only_strings(mut self) -> Self {
-        self.set_newer(ALL_STRINGS, 1);
-        self
-    }
-
-    #[must_use]
-    pub fn declared_types(&self) -> Vec<(String, String)> {
-        self.column_types.iter().filter(|(name, _)| !name.is_empty()).cloned().collect()
-    }
-
-    pub(super) fn set_newer(&mut self, key: &str, value: usize) {
-        if value > 0 {
-            self.column_types.push((String::new(), format!("{key}={value}")));
-        }
-    }
-
-    pub(super) fn set_newer_text(&mut self, key: &str, value: Option<String>) {
-        self.column_types.extend(value.map(|value| (String::new(), format!("{key}={value}"))));
-    }
-
-    fn newer(&self, key: &str) -> usize {
-        self.newer_text(key).and_then(|value| value.parse().ok()).unwrap_or(0)
-    }
-
-    fn newer_text(&self, key: &str) -> Option<&str> {
-        self.entries().find_map(|entry| entry.strip_prefix(key)?.strip_prefix('='))
-    }
-
-    fn entries(&self) -> impl Iterator<Item = &str> {
-        self.column_types.iter().filter(|(name, _)| name.is_empty()).map(|(_, entry)| entry.as_str())
-    }
-}
 
 impl Default for ReadOptions {
     fn default() -> Self {
@@ -237,7 +155,7 @@ impl Default for CsvDialect {
 pub fn long_option_name(name: &str) -> &str {
     match name {
         "format" => "file_format",
-        "header" => "csv_has_header",
+        "header" => HAS_HEADER,
         "delimiter" | "delim" | "sep" => "csv_delimiter",
         "quote" => "csv_quote",
         "escape" => "csv_escape",

@@ -3,5 +3,6 @@
 //! Dataset definitions are compared as text, so each form keeps its bytes. The files implement `Serialize` and
 //! `Deserialize`, and nothing else names them.
 mod column_change;
+mod read_options;
 mod remote;
 mod s3;

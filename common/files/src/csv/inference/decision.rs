@@ -51,7 +51,7 @@ impl<'a> Evidence<'a> {
         let has_decimal_points = |column: &Column| {
             column.guess.data_type() == Ok(DataType::Float64) && readings_of_points(&column.guess).is_none()
         };
-        let may_group_by_points = !options.is_sheet()
+        let may_group_by_points = !options.is_sheet
             && !columns.iter().any(has_decimal_points)
             && (delimiter != b',' || columns.len() == 1 || settled.contains(&Spelling::Date("%d.%m.%Y")));
         let firsts = columns.iter().filter(|column| column.stray.is_none()).filter_map(|column| column.first.as_ref());

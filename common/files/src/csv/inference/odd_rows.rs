@@ -148,7 +148,7 @@ impl OddRows {
             )),
         };
         let footer = found.map(|(line, sign)| {
-            let lines = self.last_line.unwrap_or(line).saturating_sub(line) + 1 + options.footer_lines() as u64;
+            let lines = self.last_line.unwrap_or(line).saturating_sub(line) + 1 + options.footer_lines as u64;
             format!("{sign} a footer, set {CSV_SKIP_FOOTER} to at least {lines}")
         });
         let joined = self.joined.map(|(line, lines)| {
