@@ -51,6 +51,7 @@ const FORMATS: &[(&str, &[&str])] = &[
             "common/core/src/store/cold_tier",
             "common/core/src/runtime/compute_group.rs",
             "common/core/src/runtime/disk.rs",
+            "common/core/src/runtime/error/details.rs",
             "common/core/src/runtime/usage.rs",
             "scheduler/control/src/placement/failover.rs",
             "common/core/src/store/holds.rs",

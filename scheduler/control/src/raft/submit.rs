@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::{
     raft::{RaftNode, catalog::Need},
-    state::{Command, Outcome, Request},
+    state::{Command, Outcome, Request, undo::UndoChange},
 };
 
 tokio::task_local! {
@@ -91,6 +91,7 @@ fn is_ddl(command: &Command) -> bool {
         | Command::AlterColumns { .. }
         | Command::AlterConstraints(_)
         | Command::SetParams { .. }
+        | Command::Undo(UndoChange::Undrop { .. })
         | Command::Users(_)
         | Command::Grants(_)
         | Command::Access(_)

@@ -191,7 +191,10 @@ impl ClusterState {
         }
         let exists = |object: &Securable| if *revoke { self.can_revoke_on(object) } else { self.has_securable(object) };
         if let Some(object) = objects.iter().find(|object| !exists(object)) {
-            return Err(Error::not_found(format!("{object} does not exist")));
+            return Err(match object {
+                Securable::Table(name) => Error::unknown_table(name),
+                Securable::Schema(_) => Error::not_found(format!("{object} does not exist")),
+            });
         }
         if *revoke {
             for user in users.iter().filter(|_| privileges.contains(&Privilege::Owner)) {

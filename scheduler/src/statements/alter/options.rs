@@ -34,7 +34,7 @@ fn set_options(session: &SessionState, table: &Table, options: &[SqlOption]) -> 
             params.remove(&name);
         } else {
             check_table_option(&name, &value)
-                .map_err(|problem| Error::invalid(format!("table option {name}: {problem}")))?;
+                .map_err(|problem| Error::invalid(format!("table option {name}: {problem}")).with_parser_position())?;
             params.insert(name, value);
         }
     }

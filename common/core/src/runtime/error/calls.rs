@@ -34,7 +34,7 @@ impl Error {
     #[must_use]
     pub fn failed_call(&self) -> Option<(&str, &str)> {
         let (caller, url) = self.details.as_ref()?.call.as_ref()?;
-        Some((caller, url))
+        Some((caller.as_str(), url.as_str()))
     }
 
     /// The length of the start of the message that names the ends of a failed call; 0 for other errors.

@@ -1,7 +1,7 @@
 //! What programs need to know of an error beyond its kind and condition, and how that travels.
 //!
 //! Details are JSON: in the metadata of a gRPC status, and in the mark of an error between the tasks of a query. Other
-//! texts and stored refusals have none, and neither have the errors of release 0.3.0, so no result may depend on them.
+//! texts and stored refusals have none, and neither have the errors of release 0.3.0, so code must work without them.
 use std::{error::Error as StdError, fmt};
 
 use serde::{Deserialize, Serialize};

@@ -209,7 +209,11 @@ pub(super) fn unknown_type(message: &str) -> Error {
     let name = one_line(message.trim_start_matches("Unsupported SQL type "));
     let error =
         Error::invalid(format!("type {name} does not exist, or is not supported")).with(Condition::UnknownObject);
-    if name.split(['(', ' ']).next() == Some("INTERVAL") { error.in_postgresql(Condition::NotSupported) } else { error }
+    if name.split(['(', ' ']).next() == Some("INTERVAL") {
+        error.in_postgresql(Condition::NotSupported)
+    } else {
+        error.naming(&name)
+    }
 }
 
 pub(super) fn substring_without_position(_: &str) -> Error {
