@@ -56,7 +56,7 @@ pub struct ExecutorArgs {
 }
 
 impl ExecutorArgs {
-    /// The executor as the cluster knows it: before cluster version 3, only `cluster.json` has the names.
+    /// The executor as the cluster knows it: only `cluster.json` has the name of one that has not reported it yet.
     fn resolve(&self) -> anyhow::Result<String> {
         let executors = self.target.local_cluster()?.map(|file| file.executors).unwrap_or_default();
         let named = executors.iter().find(|executor| executor.name == self.executor);

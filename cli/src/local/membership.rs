@@ -30,7 +30,7 @@ impl std::error::Error for NeedsRestore {}
 struct Confirmed {
     #[serde(flatten)]
     status: ClusterStatus,
-    /// Release 0.1.0 does not report it.
+    /// `ancho upgrade` also asks release 0.1.0, which does not report it.
     #[serde(default)]
     revision: u64,
     /// Nobody removed these.

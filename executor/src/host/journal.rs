@@ -3,7 +3,7 @@ use std::{collections::HashMap, future::ready, sync::Arc};
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    ids::{PartitionId, TableId},
+    ids::TableId,
     node_calls::{NodeCalls, decode, encode},
     snapshot::journal_calls::{
         DUE_CALL, DuePartitions, JournalPart, JournalUpload, JournaledTables, Purpose, UPLOAD_CALL, UploadedPart,

@@ -5,8 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_core::release::{ClusterVersion, Release};
-use ancho_core::{error::Error as CommonError, rpc};
+use ancho_core::{
+    error::Error as CommonError,
+    release::{ClusterVersion, Release},
+    rpc,
+};
 use ancho_proto::v1::{
     self as proto, scheduler_client::SchedulerClient, session_down::Body as Down, session_up::Body as Up,
 };

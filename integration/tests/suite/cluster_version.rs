@@ -16,6 +16,7 @@ use rusqlite::Connection;
 use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(60);
+const OLDEST: u32 = Release::BUILT.cluster_versions.min.0;
 const NEWEST: u32 = Release::BUILT.cluster_versions.max.0;
 
 async fn act(client: &Client, action: &str) -> anyhow::Result<Value> {
@@ -65,7 +66,7 @@ fn an_old_binary_blocks_finalizing_and_is_refused_afterwards() {
         let behind = behind.and_then(|node| node["id"].as_str()).with_context(|| status.to_string())?;
         ensure!(status["can_finalize_to"].is_null(), "{status}");
         let blocked = act(&client, "ancho.upgrade_finalize").await.err().context("it was finalized")?.to_string();
-        ensure!(blocked.contains(behind) && blocked.contains(&format!("versions 1 to {NEWEST}")), "{blocked}");
+        ensure!(blocked.contains(behind) && blocked.contains(&format!("versions {OLDEST} to {NEWEST}")), "{blocked}");
 
         cluster.stop_executor(1).await?;
         wait_up(&client, 1).await?;
@@ -81,7 +82,8 @@ fn an_old_binary_blocks_finalizing_and_is_refused_afterwards() {
         wait_up(&client, 1).await?;
         ensure!(act(&client, "ancho.upgrade_finalize").await? == json!({"from": NEWEST, "to": NEWEST + 1}));
         cluster.set_executor_binary(1, &old);
-        let refusal = format!("supports cluster versions 1 to {NEWEST}, but the cluster is at version {}", NEWEST + 1);
+        let refusal =
+            format!("supports cluster versions {OLDEST} to {NEWEST}, but the cluster is at version {}", NEWEST + 1);
         cluster.start_executor(1)?;
         wait_logged(&cluster, "executor-2", &refusal).await?;
         let deadline = tokio::time::Instant::now() + LIMIT;

@@ -288,10 +288,10 @@ pub mod session_down {
         NotLeader(super::NotLeader),
         #[prost(string, tag = "5")]
         Refused(::prost::alloc::string::String),
-        /// In place of `assignments`, to executors that support cluster version 2.
+        /// In place of `assignments`, which only release 0.1.0 sends.
         #[prost(message, tag = "13")]
         AssignmentChanges(super::AssignmentChanges),
-        /// JSON of `ancho_core::recovery::Lineage`; sent before assignments when it has changed, from cluster version 2 on.
+        /// JSON of `ancho_core::recovery::Lineage`; sent before assignments when it has changed.
         #[prost(string, tag = "14")]
         Lineage(::prost::alloc::string::String),
         #[prost(message, tag = "15")]
@@ -1357,7 +1357,7 @@ pub struct TransactionPart {
     pub snapshot: u64,
     /// The sealed write with all that the transaction did to the partition before; empty for none. It becomes part of the
     /// write that is sealed, whose statistics and effects are those of both.
-    /// From cluster version 3 on, the writes of savepoints follow, each after a space. A discard brings the newest one back.
+    /// The writes of savepoints follow, each after a space. A discard brings the newest one back.
     #[prost(string, tag = "2")]
     pub over: ::prost::alloc::string::String,
 }
@@ -2560,7 +2560,7 @@ pub mod reads_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Validates the reads of a serializable transaction. From cluster version 2 on.
+    /// Validates the reads of a serializable transaction.
     #[derive(Debug, Clone)]
     pub struct ReadsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -2681,7 +2681,7 @@ pub mod reads_server {
             request: tonic::Request<super::ValidateRequest>,
         ) -> std::result::Result<tonic::Response<super::ValidateReply>, tonic::Status>;
     }
-    /// Validates the reads of a serializable transaction. From cluster version 2 on.
+    /// Validates the reads of a serializable transaction.
     #[derive(Debug)]
     pub struct ReadsServer<T> {
         inner: Arc<T>,

@@ -29,9 +29,12 @@ use ancho_control::{
         moving::{Copies, MoveWatch, MovingOptions},
         sweep_interval,
     },
-    state::{ClusterState, Command},
+    state::{ClusterState, Command, Request},
 };
-use ancho_core::ids::{ExecutorId, PartitionId};
+use ancho_core::{
+    ids::{ExecutorId, PartitionId, RequestId},
+    release::ClusterVersion,
+};
 
 use self::{
     index::{AfterIndex, Asked},
@@ -362,7 +365,7 @@ fn reread(state: &Arc<ClusterState>, context: &mut Context<'_>) -> Arc<ClusterSt
 /// The state before the first entry: that of a cluster at the oldest version that runs.
 pub(crate) fn first_state() -> Arc<ClusterState> {
     let mut state = ClusterState::default();
-    let command = Command::RaiseClusterVersion { to: ancho_core::release::ClusterVersion::V4 };
+    let command = Command::RaiseClusterVersion { to: ClusterVersion::V4 };
     state.apply(Request { id: RequestId(uuid::Uuid::max()), now_ms: 0, command });
     Arc::new(state)
 }

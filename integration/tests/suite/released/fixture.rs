@@ -26,6 +26,9 @@ const AS_JSON: [(&str, &str); 4] = [
     ("], inner: {even: ", r#"""],""inner"":{""even"":"#),
 ];
 
+/// Lets the schedulers raise an archive of cluster version 1, 2 or 3, each of which has a store.
+pub const RAISE_VARIABLE: &str = "ANCHO_RAISE_CLUSTER_VERSION";
+
 pub const FIRST: &str = "e145004";
 pub const SECOND: &str = "5bc81ce6";
 pub const THIRD: &str = "ca846580";
@@ -85,7 +88,7 @@ impl Fixture {
         let flight_url = format!("grpc://{}", cluster["schedulers"][0]["flight"].as_str().context("flight")?);
         cluster["flight_urls"][0] = flight_url.as_str().into();
         fs::write(path, cluster.to_string())?;
-        Ok(Self { dir, release, environment: Vec::new() })
+        Ok(Self { dir, release, environment: vec![(RAISE_VARIABLE, "true".to_owned())] })
     }
 
     pub fn dir(&self) -> &Path {
@@ -129,6 +132,13 @@ impl Fixture {
 
     pub fn up(&self) -> anyhow::Result<()> {
         self.ancho(&["up", "--schedulers", "1", "--executors", "2"]).map(drop)
+    }
+
+    /// Raises the cluster version from 4 to the newest.
+    pub fn finalize(&self) -> anyhow::Result<()> {
+        let said = self.ancho(&["cluster", "upgrade", "finalize"])?;
+        ensure!(said.starts_with("raised the cluster version from 4 to"), "{said}");
+        Ok(())
     }
 
     pub fn down(&self) -> anyhow::Result<()> {

@@ -1,8 +1,8 @@
 //! Today's binary opens what the releases stored: `fixtures/<commit>/`, each with a README.
 mod dataset;
-mod finalize;
 pub(crate) mod fixture;
 mod fourth;
+mod raise;
 mod restored_copy;
 mod second;
 mod third;
@@ -22,10 +22,10 @@ use self::fixture::{FOURTH, FOURTH_WHOLE, Fixture, SECOND, THIRD, THIRD_COPY};
 
 const EXECUTORS: [&str; 2] = ["executor-1", "executor-2"];
 
-fn with_fixture(test: fn(&Fixture) -> anyhow::Result<()>) {
+fn with_fixture(test: fn(&mut Fixture) -> anyhow::Result<()>) {
     run(async move {
         let _turn = turns::shared().await?;
-        tokio::task::spawn_blocking(move || test(&Fixture::unpack()?)).await?
+        tokio::task::spawn_blocking(move || test(&mut Fixture::unpack()?)).await?
     });
 }
 
@@ -123,7 +123,7 @@ fn the_archive_names_no_path_of_one_machine() {
             .map(Fixture::of)
             .into_iter()
             .collect::<Result<Vec<_>, _>>()?;
-        let files = later.iter().chain([fixture]).map(|one| one.files("")).collect::<Result<Vec<_>, _>>()?;
+        let files = later.iter().chain([&*fixture]).map(|one| one.files("")).collect::<Result<Vec<_>, _>>()?;
         for file in files.concat() {
             let bytes = fs::read(&file)?;
             let text = String::from_utf8_lossy(&bytes);

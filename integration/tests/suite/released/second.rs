@@ -4,31 +4,18 @@ use anyhow::{Context, ensure};
 
 use super::fixture::{Fixture, SECOND, fails_with};
 
-/// Definitions that 5bc81ce6 could not plan.
-const WITH_NEW_FUNCTIONS: [&str; 3] = [
-    "CREATE VIEW words AS SELECT * FROM regexp_split_to_table('a b', ' ')",
-    "CREATE TABLE labeled (s TEXT DEFAULT format('%s', 1))",
-    "CREATE TABLE even (k INT CHECK (mod(k, 2) = 0))",
-];
-
-fn with_fixture(test: fn(&Fixture) -> anyhow::Result<()>) {
+pub fn with_fixture(test: fn(&mut Fixture) -> anyhow::Result<()>) {
     run(async move {
         let _turn = turns::shared().await?;
         let (server, mut fixture) = (S3Server::start().await?, Fixture::of(SECOND)?);
-        fixture.environment = server.environment();
+        fixture.environment.extend(server.environment());
         for file in fixture.files("cold")? {
             server.upload(&file, &file.strip_prefix(fixture.dir())?.to_string_lossy()).await?;
         }
         // The dataset must not be loaded from its source instead.
         fixture.remove("source")?;
-        tokio::task::spawn_blocking(move || test(&fixture)).await?
+        tokio::task::spawn_blocking(move || test(&mut fixture)).await?
     });
-}
-
-fn finalize(fixture: &Fixture) -> anyhow::Result<()> {
-    let said = fixture.ancho(&["cluster", "upgrade", "finalize"])?;
-    ensure!(said.starts_with("raised the cluster version from 2 to"), "{said}");
-    Ok(())
 }
 
 fn users_have_their_credentials_and_grants(fixture: &Fixture) -> anyhow::Result<()> {
@@ -54,11 +41,7 @@ fn rows_users_and_constraints_are_kept_before_and_after_finalizing() {
         fixture.ancho(&["up", "--secure"])?;
         fixture.replay("rows.txt")?;
         fixture.replay("shop_rows.txt")?;
-        for sql in WITH_NEW_FUNCTIONS {
-            fails_with(fixture.sql(sql), "needs cluster version 3")?;
-        }
-        finalize(fixture)?;
-        fixture.sql(&WITH_NEW_FUNCTIONS.join(";"))?;
+        fixture.finalize()?;
         users_have_their_credentials_and_grants(fixture)?;
         fails_with(fixture.sql("UPDATE shop.orders SET amount = 0"), "SQLSTATE 23514")?;
         fails_with(
@@ -72,38 +55,11 @@ fn rows_users_and_constraints_are_kept_before_and_after_finalizing() {
 }
 
 #[test]
-fn a_stored_table_spreads_only_after_finalizing() {
+fn a_stored_table_spreads_after_the_raise() {
     with_fixture(|fixture| {
         fixture.ancho(&["up", "--spread-rows", "1000"])?;
-        fixture.sql("CREATE TABLE loaded AS SELECT * FROM indexed")?;
-        fails_with(fixture.sql("ALTER TABLE loaded SET (spread = 'off')"), "version 3")?;
-        fails_with(fixture.sql("ALTER TABLE indexed PARTITION BY (bucket(2, k))"), "version 3")?;
-        fails_with(fixture.sql("CREATE TABLE laps (took INTERVAL)"), "version 3")?;
-        fails_with(fixture.sql("ALTER TABLE loaded ADD COLUMN took INTERVAL"), "version 3")?;
-        fixture.write("more/a.csv", &format!("k\n{}", "3\n".repeat(2000)))?;
-        let spec =
-            "datasets: [{name: dataset, from: 'file:///proc/self/cwd/more/a.csv', acceleration: {enabled: true}}]";
-        fixture.write("more.yaml", spec)?;
-        let apply = || fixture.ancho(&["apply", "-f", &fixture.dir().join("more.yaml").to_string_lossy()]);
-        apply()?;
-        let rows = fixture.sql("SELECT * FROM indexed ORDER BY k")?;
-        let have = |partitions: &str| {
-            let sql =
-                "SELECT DISTINCT partitions FROM system.tables WHERE table_name IN ('indexed', 'loaded', 'dataset')";
-            fixture.sql(sql).map(|found| found.lines().eq(["partitions", partitions]))
-        };
-        ensure!(have("1")?);
-        finalize(fixture)?;
-        let started = std::time::Instant::now();
-        while !have("16")? {
-            ensure!(started.elapsed().as_secs() < 60, "{}", fixture.sql("SELECT * FROM system.relayouts")?);
-            std::thread::sleep(std::time::Duration::from_millis(300));
-        }
-        ensure!(fixture.sql("SELECT * FROM indexed ORDER BY k")? == rows);
-        let said = apply()?;
-        ensure!(said.contains("nothing to change") && have("16")?, "{said}");
-        ensure!(fixture.sql("SELECT sum(k) AS n FROM dataset")?.lines().eq(["n", "6000"]));
-        Ok(())
+        fixture.wait_for("SELECT partitions FROM system.tables WHERE table_name = 'indexed'", &["16"])?;
+        fixture.replay("rows.txt")
     });
 }
 
@@ -127,6 +83,15 @@ mod full {
     }
 
     #[test]
+    fn every_row_is_kept_through_a_troubled_raise() {
+        with_fixture(|fixture| {
+            crate::released::raise::by_a_troubled_raise(fixture)?;
+            fixture.replay("rows.txt")?;
+            fixture.replay("shop_rows.txt")
+        });
+    }
+
+    #[test]
     fn a_moved_store_is_restored_without_its_cold_tier() {
         with_fixture(|fixture| {
             for node in ["scheduler-1", "executor-1", "executor-2"] {
@@ -146,10 +111,9 @@ mod full {
     }
 
     #[test]
-    fn after_finalizing_the_store_has_every_table() {
+    fn after_the_raise_the_store_has_every_table() {
         with_fixture(|fixture| {
             fixture.up()?;
-            finalize(fixture)?;
             let deadline = Instant::now() + Duration::from_secs(60);
             loop {
                 let status: Value = serde_json::from_str(&fixture.ancho(&["cluster", "status", "--json"])?)?;

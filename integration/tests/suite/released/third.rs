@@ -25,12 +25,6 @@ fn with_fixture(test: fn(&mut Fixture) -> anyhow::Result<()>) {
     });
 }
 
-fn finalize(fixture: &Fixture) -> anyhow::Result<()> {
-    let said = fixture.ancho(&["cluster", "upgrade", "finalize"])?;
-    ensure!(said.starts_with("raised the cluster version from 3 to"), "{said}");
-    Ok(())
-}
-
 fn cluster_file(fixture: &Fixture) -> anyhow::Result<ClusterFile> {
     ClusterFile::read(fixture.dir())?.context("no cluster.json")
 }
@@ -40,23 +34,6 @@ fn relayouts_end(fixture: &Fixture) -> anyhow::Result<()> {
     fixture
         .wait_for(relayouts, &["app.ledger,done", "app.moving,done", "app.replaced,cancelled", "app.returned,done"])?;
     fixture.wait_for("SELECT count(*) FROM system.partitions WHERE table_name = 'app.moving'", &["2"])
-}
-
-#[test]
-fn keyless_tables_gain_partitions_without_a_copy_only_after_finalizing() {
-    with_fixture(|fixture| {
-        fixture.ancho(&["up", "--spread-rows", "1000"])?;
-        fixture
-            .sql("CREATE TABLE copied AS SELECT value AS k FROM range(0, 1000); INSERT INTO copied VALUES (1000)")?;
-        fixture.wait_for("SELECT phase FROM system.relayouts WHERE table_name = 'copied'", &["done"])?;
-        fixture.sql("CREATE TABLE few AS SELECT k FROM copied")?;
-        let layout = "SELECT partitions = 16, version FROM system.tables WHERE table_name = 'few'";
-        fixture.wait_for(layout, &["false,1"])?;
-        finalize(fixture)?;
-        fixture.wait_for(layout, &["true,1"])?;
-        fixture.sql("INSERT INTO few SELECT value FROM range(1001, 3000)")?;
-        fixture.wait_for("SELECT count(*), sum(k) FROM few", &["3000,4498500"])
-    });
 }
 
 /// Only the dropped table that was kept on a disk is lost. Views without a journal are computed again.
@@ -94,10 +71,7 @@ fn rows_definitions_and_positions_are_kept_and_take_writes() {
         fixture.up()?;
         relayouts_end(fixture)?;
         fixture.replay("app_rows.txt")?;
-        let function = "CREATE FUNCTION one() RETURNS INT RETURN 1";
-        fails_with(fixture.sql(function), "needs cluster version 4")?;
-        finalize(fixture)?;
-        fixture.sql(function)?;
+        fixture.finalize()?;
         fixture.replay_of(FIRST, "rows.txt")?;
         constraints_keep_their_dialect(fixture)?;
         pushed_events_are_applied_once(fixture)?;
@@ -113,7 +87,7 @@ mod undo {
         with_fixture(|fixture| {
             fixture.set_clocks_back()?;
             fixture.up()?;
-            finalize(fixture)?;
+            fixture.finalize()?;
             fixture.replay("app_undo.txt")?;
             fixture.sql("UNDROP TABLE app.gone_locally")?;
             fixture.wait_for("SELECT v FROM app.gone_locally", &["on disk"])
@@ -153,6 +127,15 @@ mod full {
     }
 
     #[test]
+    fn every_row_is_kept_through_a_troubled_raise() {
+        with_fixture(|fixture| {
+            crate::released::raise::by_a_troubled_raise(fixture)?;
+            fixture.replay_of(FIRST, "rows.txt")?;
+            fixture.replay("app_rows.txt")
+        });
+    }
+
+    #[test]
     fn the_store_alone_gives_back_every_row() {
         with_fixture(|fixture| {
             restore_from_the_store(fixture)?;
@@ -188,7 +171,7 @@ mod full {
             fixture.environment.push(("FIXTURE_POSTGRES", format!("{address} sslmode=disable")));
             fixture.up()?;
             fixture.wait_for("SELECT tier FROM shop.customers ORDER BY id", &["while down", "gold"])?;
-            finalize(fixture)?;
+            fixture.finalize()?;
             let changes = "DELETE FROM shop.orders WHERE ctid = '(0,1)'; \
                            CREATE TABLE shop.returns (id int PRIMARY KEY); INSERT INTO shop.returns VALUES (7)";
             runtime.block_on(postgres.execute(changes))?;

@@ -7,7 +7,7 @@ use anyhow::ensure;
 use super::{fixture::Fixture, with_fixture};
 
 /// Whether `ancho upgrade` succeeds, and what it says on standard error.
-fn upgrade(fixture: &Fixture, to: &Path) -> anyhow::Result<(bool, String)> {
+pub fn upgrade(fixture: &Fixture, to: &Path) -> anyhow::Result<(bool, String)> {
     let output =
         Command::new(binary()?).args(["upgrade", "--binary"]).arg(to).arg("--data-dir").arg(fixture.dir()).output()?;
     Ok((output.status.success(), String::from_utf8(output.stderr)?))
@@ -26,8 +26,8 @@ fn after_one_stop_and_start_it_can_be_rolled() {
         fixture.up()?;
 
         let (done, said) = upgrade(fixture, &next)?;
-        ensure!(!done && said.contains("the cluster is at version 1") && said.contains("finalize"), "{said}");
-        fixture.ancho(&["cluster", "upgrade", "finalize"])?;
+        ensure!(!done && said.contains("the cluster is at version 4") && said.contains("finalize"), "{said}");
+        fixture.finalize()?;
         let (done, said) = upgrade(fixture, &next)?;
         ensure!(done, "{said}");
         fixture.replay("rows.txt")

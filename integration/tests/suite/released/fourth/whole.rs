@@ -23,9 +23,7 @@ fn with_fixture(test: fn(&mut Fixture) -> anyhow::Result<()>) {
 fn finalize(fixture: &Fixture) -> anyhow::Result<()> {
     let member = fixture.sql("SELECT executor_id FROM system.executors WHERE compute_group = 'bi'")?;
     fixture.ancho(&["cluster", "remove", member.lines().nth(1).context("the group has no member")?])?;
-    let said = fixture.ancho(&["cluster", "upgrade", "finalize"])?;
-    ensure!(said.starts_with("raised the cluster version from 4 to"), "{said}");
-    Ok(())
+    fixture.finalize()
 }
 
 fn rows_are_kept(fixture: &Fixture) -> anyhow::Result<()> {

@@ -3,6 +3,7 @@
 mod elections;
 mod group;
 mod membership;
+mod raise;
 mod refusals;
 mod snapshots;
 mod storage;
