@@ -2,7 +2,7 @@
 use ancho_integration::{object_store::S3Server, run, turns};
 use anyhow::{Context, ensure};
 
-use super::fixture::{Fixture, SECOND, fails_with};
+use super::fixture::{FIRST, Fixture, SECOND, fails_with};
 
 pub fn with_fixture(test: fn(&mut Fixture) -> anyhow::Result<()>) {
     run(async move {
@@ -59,7 +59,7 @@ fn a_stored_table_spreads_after_the_raise() {
     with_fixture(|fixture| {
         fixture.ancho(&["up", "--spread-rows", "1000"])?;
         fixture.wait_for("SELECT partitions FROM system.tables WHERE table_name = 'indexed'", &["16"])?;
-        fixture.replay("rows.txt")
+        fixture.replay_of(FIRST, "rows.txt")
     });
 }
 

@@ -1,6 +1,6 @@
 //! The cluster that 7639f35e stored. It was written in January 2026, so on today's clock all its history has expired.
 use ancho_integration::{run, turns};
-use anyhow::{Context, ensure};
+use anyhow::Context;
 
 use super::{all_three_go_on, unpack, with_topic};
 use crate::released::fixture::{FIRST, FOURTH_WHOLE, Fixture, fails_with};
