@@ -230,6 +230,14 @@ async fn metrics_are_served_where_they_are_asked_for() {
     eventually("session", || handle.session().borrow().scheduler.is_some()).await;
     let address = handle.metrics_address().unwrap();
     let held = format!("ancho_executor_session_held{{executor=\"{}\"}} 1", handle.id());
+    for headers in ["Host: other.example", "Host: localhost\r\nOrigin: https://other.example"] {
+        let mut connection = tokio::net::TcpStream::connect(address).await.unwrap();
+        let request = format!("GET /metrics HTTP/1.1\r\n{headers}\r\nConnection: close\r\n\r\n");
+        connection.write_all(request.as_bytes()).await.unwrap();
+        let mut text = String::new();
+        connection.read_to_string(&mut text).await.unwrap();
+        assert!(text.starts_with("HTTP/1.1 403"), "{headers}: {text}");
+    }
     let deadline = Instant::now() + Duration::from_secs(10);
     loop {
         let mut connection = tokio::net::TcpStream::connect(address).await.unwrap();

@@ -20,8 +20,13 @@ pub(super) fn check(path: &KeyPath, value: &Value, is_address: bool, problems: &
             }
         }
         Value::Mapping(entries) => {
+            let has_password = !value["params"]["http_password"].is_null();
             for (key, value) in entries {
                 let key = key.as_str().unwrap_or_default();
+                // A user who has a password is no token. The empty password says so.
+                let named = value.as_str().filter(|_| key == "from" && has_password);
+                let named = named.map(|url| Value::String(url.replacen('@', ":@", 1)));
+                let value = named.as_ref().unwrap_or(value);
                 let is_address = is_address || ["from", "location"].contains(&key) || key.ends_with("params");
                 check(&path.key(key), value, is_address, problems);
             }
@@ -54,6 +59,7 @@ mod tests {
             assert!(told.contains(&format!("datasets[0].{key}: a secret in a URL")), "{dataset}: {told}");
             assert!(!told.contains("hunter2"), "{told}");
         }
+        parse("from: 'http://ann@127.0.0.1:1/y.csv', params: {http_password: '${env:P}'}").unwrap();
         for query in ["page=1", "token=${env:T}", "token=${ secrets:T }&a=b", "${secrets:QUERY}"] {
             parse(&format!("from: 'http://127.0.0.1:1/y.csv?{query}', description: 'see a://b?key=c'")).unwrap();
         }

@@ -121,7 +121,7 @@ impl Options {
             }
         }
         if options.password.is_some() && options.username.is_none() {
-            refuse("http_password", "it needs `http_username`".to_owned());
+            refuse("http_password", "it needs `http_username`, or a user name in the URL".to_owned());
         }
         if options.is_text && options.json_path.is_some() {
             refuse(JSON_PATH, "with `file_format: text` a response is one row: remove one of them".to_owned());
