@@ -37,11 +37,11 @@ pub(super) fn check(path: &KeyPath, value: &Value, is_address: bool, problems: &
 
 #[cfg(test)]
 mod tests {
-    use crate::spec::{DatasetSpec, Document};
+    use crate::spec::{ClusterSpec, DatasetSpec};
 
     fn parse(dataset: &str) -> Result<DatasetSpec, String> {
-        match Document::parse(&format!("datasets: [{{name: t, {dataset}}}]")) {
-            Ok(mut document) => Ok(document.cluster.datasets.remove(0)),
+        match ClusterSpec::parse(&format!("datasets: [{{name: t, {dataset}}}]")) {
+            Ok(mut spec) => Ok(spec.datasets.remove(0)),
             Err(problems) => Err(problems.iter().map(ToString::to_string).collect()),
         }
     }
