@@ -44,6 +44,16 @@ pub(crate) fn source(location: &str, options: Vec<(String, String)>) -> Result<S
     SourceSpec::of(&url, options)
 }
 
+/// As [`source`], for reading: the header of CSV files is detected unless an option states it.
+pub(crate) fn source_to_read(location: &str, options: Vec<(String, String)>) -> Result<SourceSpec> {
+    let states_header = options.iter().any(|(name, _)| SourceSpec::HEADER_PARAMS.contains(&long_option_name(name)));
+    let mut source = source(location, options)?;
+    if !states_header {
+        source.detect_header();
+    }
+    Ok(source)
+}
+
 /// Opens calls through the connectors.
 #[derive(Debug)]
 pub(crate) struct CallOpener {
@@ -102,7 +112,7 @@ fn source_of_call(call: &FileCall) -> Result<SourceSpec> {
         };
         options.push((FILE_FORMAT.to_owned(), format.to_owned()));
     }
-    let source = source(&call.location, options)?;
+    let source = source_to_read(&call.location, options)?;
     if source.read_options().is_none_or(|options| options.format != call.format) {
         return Err(Error::invalid(format!("it reads {} only; remove the option format", call.format)));
     }

@@ -19,8 +19,8 @@ pub enum Columns {
         fields: Vec<FieldRef>,
         /// A column that is not among the fields is an error. Those of Hive directories never are.
         strict: bool,
-        /// CSV rows of only delimiters are skipped, as they are for inferred columns. Otherwise they are rows of NULLs.
-        skip_empty_rows: bool,
+        /// They are those of `COPY`, for which only the stated text is NULL, and no word such as `NA`.
+        is_copy: bool,
         /// If set, the values are inspected as for inferred columns, and it is an error if the type of one of these
         /// fields would not keep them as they are written.
         exact: Option<Vec<FieldRef>>,
@@ -56,14 +56,13 @@ impl Columns {
         }
     }
 
-    /// Given columns as `COPY` loads them: values are converted, and the rows of NULLs that `COPY TO` writes are kept.
+    /// Given columns as `COPY` loads them: values are converted.
     #[must_use]
     pub fn copied(fields: Vec<FieldRef>, strict: bool) -> Self {
-        Self::Given { fields, strict, skip_empty_rows: false, exact: None }
+        Self::Given { fields, strict, is_copy: true, exact: None }
     }
 
-    /// Whether they are those of `COPY`, which alone keeps rows of only delimiters.
     pub(crate) fn is_copy(&self) -> bool {
-        matches!(self, Self::Given { skip_empty_rows: false, .. })
+        matches!(self, Self::Given { is_copy: true, .. })
     }
 }

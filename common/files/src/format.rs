@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct Inspect {
     /// Whether values are read to infer the types that the file does not state. `COPY` has the table's.
     pub types: bool,
-    /// Whether CSV rows of only delimiters are skipped. Otherwise they are rows of NULLs.
-    pub skip_empty_rows: bool,
+    /// As for `COPY`, words such as `NA` are NULL only if an option says so.
+    pub is_copy: bool,
     /// The number of columns that the caller expects, if it knows.
     pub columns: Option<usize>,
     /// The names that the caller expects. A CSV header that has them as it stands is taken literally.

@@ -9,7 +9,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Directory {
     pub(super) key: String,
-    /// `None` is NULL.
+    /// `None` is NULL. So is an empty value, unless the column has strings.
     pub(super) value: Option<String>,
 }
 
@@ -20,7 +20,7 @@ pub(super) fn directories(path: &str) -> Vec<Directory> {
     for (key, value) in parents.split('/').filter_map(|name| name.split_once('=')).filter(|(key, _)| !key.is_empty()) {
         let key = decoded(key);
         found.retain(|above| above.key != key);
-        found.push(Directory { key, value: (!value.is_empty() && value != NULL).then(|| decoded(value)) });
+        found.push(Directory { key, value: (value != NULL).then(|| decoded(value)) });
     }
     found
 }
@@ -51,7 +51,7 @@ mod tests {
     fn directories_give_keys_and_values() {
         for (path, expected) in [
             ("t/year=2025/region=a%2Fb%20c/x.csv", &[("year", Some("2025")), ("region", Some("a/b c"))][..]),
-            ("k=__HIVE_DEFAULT_PARTITION__/e=/x.csv", &[("k", None), ("e", None)]),
+            ("k=__HIVE_DEFAULT_PARTITION__/e=/x.csv", &[("k", None), ("e", Some(""))]),
             ("a%20b=x=y+z/plain/=1/x.csv", &[("a b", Some("x=y+z"))]),
             ("k=100%/l=%FF/x.csv", &[("k", Some("100%")), ("l", Some("%FF"))]),
             ("k=1/k=2/x.csv", &[("k", Some("2"))]),

@@ -104,7 +104,7 @@ mod tests {
     }
 
     fn given(field: Field) -> Columns {
-        Columns::Given { fields: vec![Arc::new(field)], strict: false, skip_empty_rows: true, exact: Some(Vec::new()) }
+        Columns::Given { fields: vec![Arc::new(field)], strict: false, is_copy: false, exact: Some(Vec::new()) }
     }
 
     #[tokio::test]
@@ -130,7 +130,7 @@ mod tests {
     async fn a_value_that_would_change_is_bad_unless_its_conversion_is_confirmed() {
         let field = Field::new("p", DataType::Decimal128(10, 2), true);
         let fields = vec![Arc::new(field.clone())];
-        let exact = Columns::Given { exact: Some(fields.clone()), fields, strict: false, skip_empty_rows: true };
+        let exact = Columns::Given { exact: Some(fields.clone()), fields, strict: false, is_copy: false };
         for (format, text, line) in [
             (Format::Csv, "p,n\n1.25,1\n1.005,2\n2.50,3\n", "3 p"),
             (Format::Jsonl, "{\"p\":1.25}\n{\"p\":1.005}\n{\"p\":2.50}\n", "2 p"),

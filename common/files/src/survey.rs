@@ -65,6 +65,7 @@ pub async fn survey(
 
     let inferred = matches!(columns, Columns::Inferred { .. });
     let must_share = inferred && options.format == Format::Csv;
+    let has_header = options.format == Format::Csv && options.csv.has_header;
     let (is_copy, known) = (columns.is_copy(), Arc::new(columns.known()));
     let mut merger = Merger::new(columns, lacks_header(&options));
     let mut listed = Vec::new();
@@ -101,6 +102,14 @@ pub async fn survey(
             )));
         }
         any_column |= !columns.is_empty();
+        if is_copy && has_header && !columns.is_empty() && directories.is_empty() && !merger.knows_any(columns) {
+            return Err(Error::invalid(format!(
+                "file {} has a column `{}`, and none of those to load; if its first line is a row, set \
+                 {CSV_HAS_HEADER} to false",
+                file.name(),
+                columns[0].name
+            )));
+        }
         let Placement { mapping, constants } =
             merger.add(file.name(), columns, details, &directories).map_err(|error| with_remedies(error, &more))?;
         notes.add(file.name(), more, &mapping);

@@ -53,7 +53,7 @@ impl Additions {
         let given = |schema: &Schema, strict: bool| Columns::Given {
             fields: schema.fields().to_vec(),
             strict,
-            skip_empty_rows: true,
+            is_copy: false,
             exact: Some(Vec::new()),
         };
         let shared = Splits::open(&spec, locations, given(stored, false)).await?.schema;

@@ -159,7 +159,7 @@ fn appended(args: &Args, shown: &str, schema: &Schema, declared: &[FieldRef]) ->
     let schema = &Schema::new([schema.fields().to_vec(), new].concat());
     let fields = table::targets(shown, schema, &args.columns, declared)?;
     let strict = args.columns.is_empty() || args.options.no_header;
-    Ok(Columns::Given { fields, strict, skip_empty_rows: true, exact: Some(table::exact(schema, declared)) })
+    Ok(Columns::Given { fields, strict, is_copy: false, exact: Some(table::exact(schema, declared)) })
 }
 
 impl Target {

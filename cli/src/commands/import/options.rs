@@ -3,7 +3,7 @@ use std::path::Path;
 
 use ancho_core::{
     error::{Error, Result},
-    parameters::Flags,
+    parameters::{Flags, WITH_HEADER},
     source::{FileFormat, ReadOptions, SourceSpec},
 };
 
@@ -39,6 +39,9 @@ pub(super) struct FileOptions {
     /// The first CSV line holds values, not column names; detected by default (`csv_has_header`)
     #[arg(long)]
     pub(super) no_header: bool,
+    /// The first CSV line names the columns, and no later line is a header (`csv_has_header`)
+    #[arg(long, conflicts_with = "no_header")]
+    header: bool,
     /// CSV field that means NULL; may be repeated (`csv_null`)
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     null: Vec<String>,
@@ -80,6 +83,11 @@ impl FileOptions {
     /// The dataset parameter, the flag and its value.
     fn settings(&self) -> [(&'static str, &'static str, Option<String>); 20] {
         let off = |flag: bool| flag.then(|| "false".to_owned());
+        let header = match (self.header, self.no_header) {
+            (true, _) => "true",
+            (_, true) => "false",
+            _ => "auto",
+        };
         [
             ("file_format", "--format", self.format.clone()),
             ("file_extension", "--extension", self.extension.clone()),
@@ -89,7 +97,7 @@ impl FileOptions {
             ("csv_quote", "--quote", self.quote.clone()),
             ("csv_escape", "--escape", self.escape.clone()),
             ("csv_comment", "--comment", self.comment.clone()),
-            ("csv_has_header", "--no-header", off(self.no_header).or_else(|| Some("auto".to_owned()))),
+            ("csv_has_header", "--no-header", Some(header.to_owned())),
             ("csv_null_padding", "--null-padding", self.null_padding.then(|| "true".to_owned())),
             ("csv_skip_footer", "--skip-footer", self.skip_footer.map(|lines| lines.to_string())),
             // A list, whose items `source` adds.
@@ -150,7 +158,8 @@ impl FileOptions {
 
 /// Makes the readers' errors and notes show the flag beside each parameter, in the whole process.
 pub(crate) fn show_flags_in_messages() {
-    let parameters = FileOptions::default().settings().into_iter().map(|(key, flag, _)| (key, flag)).collect();
+    let parameters = FileOptions::default().settings().into_iter().map(|(key, flag, _)| (key, flag));
+    let parameters = parameters.chain([(WITH_HEADER.0, "--header")]).collect();
     Flags { parameters, column_type: "--type COLUMN=TYPE" }.install();
 }
 
@@ -164,5 +173,10 @@ mod tests {
             FileOptions { delimiter: Some(";".into()), no_header: true, skip: Some(2), ..FileOptions::default() };
         let csv = flags.source(Path::new("/d/a.csv")).unwrap().read_options().unwrap().csv;
         assert_eq!((csv.delimiter, csv.has_header, csv.skip_rows), (Some(b';'), false, Some(2)));
+        for header in [true, false] {
+            let source = FileOptions { header, ..FileOptions::default() }.source(Path::new("/d/a.csv")).unwrap();
+            let options = source.read_options().unwrap();
+            assert_eq!((options.csv.has_header, options.detects_header), (true, !header));
+        }
     }
 }

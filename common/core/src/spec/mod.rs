@@ -61,7 +61,7 @@ mod urls;
 mod writes;
 mod yaml;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_norway::Value;
 
@@ -78,7 +78,10 @@ pub use self::{
 pub use crate::table::fields::SpecError;
 use crate::{
     store::snapshot::SnapshotLocation,
-    table::fields::{Fields, KeyPath, Problems},
+    table::{
+        fields::{Fields, KeyPath, Problems},
+        source::SourceSpec,
+    },
 };
 
 /// The declared datasets of a cluster.
@@ -90,6 +93,8 @@ pub struct ClusterSpec {
     pub snapshots: Option<SnapshotLocation>,
     /// In the order of the file; names are unique.
     pub datasets: Vec<DatasetSpec>,
+    /// The names of the datasets that say whether their files have a header.
+    pub stated_headers: BTreeSet<String>,
     pub catalogs: Vec<CatalogSpec>,
     /// `Some(None)` turns it off.
     pub results_cache: Option<Option<results_cache::ResultsCacheOptions>>,
@@ -142,8 +147,11 @@ impl ClusterSpec {
         top.one_of("kind", &KINDS, problems);
         let name = top.text("name", problems).map(|(_, text)| text.to_owned());
         let runtime = Runtime::read(&mut top, problems);
+        let mut stated_headers = BTreeSet::new();
         let mut datasets = match top.get("datasets") {
-            Some((path, Value::Sequence(items))) => read_datasets(&path, items, &runtime, problems),
+            Some((path, Value::Sequence(items))) => {
+                read_datasets(&path, items, &runtime, &mut stated_headers, problems)
+            }
             Some((path, _)) => {
                 problems.add(&path, "a list is needed here: one entry per dataset, each starting with `- from:`");
                 Vec::new()
@@ -176,6 +184,7 @@ impl ClusterSpec {
             name,
             snapshots: defaults.location,
             datasets,
+            stated_headers,
             catalogs,
             results_cache: runtime.results_cache,
             warnings,
@@ -183,7 +192,13 @@ impl ClusterSpec {
     }
 }
 
-fn read_datasets(path: &KeyPath, items: &[Value], runtime: &Runtime, problems: &mut Problems) -> Vec<DatasetSpec> {
+fn read_datasets(
+    path: &KeyPath,
+    items: &[Value],
+    runtime: &Runtime,
+    stated_headers: &mut BTreeSet<String>,
+    problems: &mut Problems,
+) -> Vec<DatasetSpec> {
     let mut first_with: BTreeMap<&str, usize> = BTreeMap::new();
     let mut datasets = Vec::new();
     for (position, item) in items.iter().enumerate() {
@@ -197,7 +212,11 @@ fn read_datasets(path: &KeyPath, items: &[Value], runtime: &Runtime, problems: &
                 );
             }
         }
-        datasets.extend(DatasetSpec::read(&path, item, runtime, problems));
+        let Some(dataset) = DatasetSpec::read(&path, item, runtime, problems) else { continue };
+        if SourceSpec::HEADER_PARAMS.iter().any(|key| !item["params"][*key].is_null()) {
+            stated_headers.insert(dataset.name.clone());
+        }
+        datasets.push(dataset);
     }
     datasets
 }

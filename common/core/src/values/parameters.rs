@@ -62,6 +62,8 @@ pub const CSV_SKIP_AFTER_HEADER: Parameter<'static> = Parameter("csv_skip_after_
 pub const CSV_SKIP_FOOTER: Parameter<'static> = Parameter("csv_skip_footer");
 pub const CSV_SKIP_ROWS: Parameter<'static> = Parameter("csv_skip_rows");
 pub const CSV_TIMESTAMP_FORMAT: Parameter<'static> = Parameter("csv_timestamp_format");
+/// What follows "set" in advice to state that a file has a header. Its flag is not that of [`CSV_HAS_HEADER`].
+pub const WITH_HEADER: Parameter<'static> = Parameter("csv_has_header to true");
 pub const FILE_COMPRESSION_TYPE: Parameter<'static> = Parameter("file_compression_type");
 pub const FILE_EXTENSION: Parameter<'static> = Parameter("file_extension");
 pub const FILE_FORMAT: Parameter<'static> = Parameter("file_format");

@@ -70,13 +70,162 @@ async fn one_odd_value_does_not_make_a_header_in_silence() {
     .await;
 }
 
+/// Each text gives this table, with these words in its notes.
+async fn check_tables(cases: &[(&str, &str, &str)]) {
+    for &(text, expected, words) in cases {
+        let (rows, said) = import(text.as_bytes(), &options(&[])).await;
+        assert!(rows == expected && said.contains(words), "{text:?}: {rows} ({said})");
+    }
+}
+
+/// The text is refused with advice to set the option to the value, which gives this table.
+async fn check_advice(text: &str, (name, value): (&str, &str), expected: &str) {
+    let (rows, said) = import(text.as_bytes(), &options(&[])).await;
+    assert!(rows.is_empty() && said.contains(&format!("csv_{name} to {value}")), "{text:?}: {rows} ({said})");
+    let (rows, said) = import(text.as_bytes(), &options(&[(name, value)])).await;
+    assert_eq!(rows, expected, "{text:?}: {said}");
+}
+
 #[tokio::test]
-async fn a_table_above_the_header_is_not_taken_for_a_mere_title() {
-    let below = ",,,\nstaff,role,age,town\nAnn,x,3,y\n";
-    let said = import(format!("shop,sales,,\na,1,,\nb,2,,\n{below}").as_bytes(), &options(&[])).await.1;
-    assert!(said.contains("may be rows; set csv_skip_rows to 4 to drop them, or put them into a file"), "{said}");
-    let said = import(format!("Report,Staff,,\nBy,Bo,,\nYear,2024,,\n{below}").as_bytes(), &options(&[])).await.1;
-    assert!(said.starts_with("skipped 4 lines") && !said.contains("may be rows"), "{said}");
+async fn a_first_line_like_the_rows_is_a_row() {
+    let advice = "if it is the header, set csv_has_header to true";
+    check_tables(&[
+        ("1,10\n2,20\n3,30", "column_1|column_2 / 1|10 / 2|20 / 3|30", advice),
+        ("1,10\n", "column_1|column_2 / 1|10", advice),
+        ("1,10\n5,50\n6,60\n", "column_1|column_2 / 1|10 / 5|50 / 6|60", advice),
+        ("0,1\n0,2\n1,2\n", "column_1|column_2 / 0|1 / 0|2 / 1|2", advice),
+        ("Ann,1\nBo,5\nCy,6\n", "column_1|column_2 / Ann|1 / Bo|5 / Cy|6", advice),
+        (",\n1,10\n2,20\n", "column_1|column_2 / NULL|NULL / 1|10 / 2|20", advice),
+        ("0,1\n0.5,0.25\n", "0|1 / 0.5|0.25", "is read as the header"),
+        ("land,2024\n", "land|2024", "is read as the header"),
+    ])
+    .await;
+    let skipped = import(b"Report\n1,10\n2,20\n", &options(&[("skip_rows", "1")])).await;
+    assert_eq!(skipped.0, "column_1|column_2 / 1|10 / 2|20");
+    assert_eq!(import(b"1,10\n2,20\n", &options(&[("has_header", "true")])).await.0, "1|10 / 2|20");
+    // The table's columns settle a doubt.
+    let stored = Inspect { names: Some(Arc::new(["column_1", "column_2"].map(str::to_owned).into())), ..INFER };
+    let rows = load(b"Ann,x\nBo,y\n", &options(&[]), &stored, &[]).await.unwrap();
+    assert_eq!(rows, "column_1|column_2 / Ann|x / Bo|y");
+}
+
+#[tokio::test]
+async fn rows_of_delimiters_have_a_note() {
+    let ends = "line 4 and 1 more have only delimiters, and are rows of NULLs; to leave out those at the end, set \
+                csv_skip_footer to 2";
+    check_tables(&[
+        ("a;b\r\nx;1\r\n;\r\ny;2\r\n", "a|b / x|1 / NULL|NULL / y|2", "line 3 has only delimiters"),
+        ("a,b\nx,1\ny,2\n,\n,\n", "a|b / x|1 / y|2 / NULL|NULL / NULL|NULL", ends),
+    ])
+    .await;
+    let text = format!("shop,n\n{},1\nb,2\nTotal,3\n{}", "a".repeat(50), ",\n".repeat(12));
+    check_notes(&[(&text, "begins with `Total`; if it ends a footer, set csv_skip_footer to at least 13")]).await;
+}
+
+#[tokio::test]
+async fn a_repeated_header_is_no_row() {
+    let table = "town|kind / Ulm|a / Pisa|b / Bonn|c";
+    check_tables(&[
+        ("town,kind\nUlm,a\nPisa,b\ntown,kind\nBonn,c", table, "line 4 repeats the header"),
+        ("\u{feff}town,kind\r\nUlm,a\r\n\u{feff}town,kind\nPisa,b\nBonn,c\ntown,kind", table, "line 3 and 1 more"),
+        ("\"town\";\"kind\"\nUlm;a\n\n\"town\";\"kind\"\nPisa;b\nBonn;c\n", table, "line 4 repeats"),
+        (",n\n0,5\n,n\n0,6\n", "column_1|n / 0|5 / 0|6", "line 3 repeats"),
+        ("k,v\n\"a\nk,v\nb\",1\nk,vv\n", "k|v / a\nk,v\nb|1 / k|vv", ""),
+        ("word\na\nword\n", "word / a / word", ""),
+    ])
+    .await;
+    for second in ["kind,town", "Town,Kind", "\"town\",\"kind\""] {
+        let text = format!("town,kind\nUlm,a\n{second}\n");
+        let row = second.replace('"', "").replace(',', "|");
+        check_advice(&text, ("has_header", "true"), &format!("town|kind / Ulm|a / {row}")).await;
+        assert!(import(text.as_bytes(), &options(&[])).await.1.contains("at line 3"));
+    }
+    let text = b"town,kind\nUlm,a\ntown,kind\n";
+    assert_eq!(import(text, &options(&[("has_header", "true")])).await.0, "town|kind / Ulm|a / town|kind");
+    let copied = Inspect { is_copy: true, ..Inspect::default() };
+    assert_eq!(load(text, &options(&[]), &copied, &[]).await.unwrap(), "town|kind / Ulm|a");
+}
+
+#[tokio::test]
+async fn either_of_two_tables_can_be_loaded() {
+    for (text, skip, footer) in [
+        ("city,n\na,1\nb,2\n\nwho,age\nBo,3\nCy,4\n", "4", "4"),
+        ("city,n\r\na,1\r\nb,2\r\n,\r\n,\r\nwho,age\r\nBo,3\r\nCy,4\r\n\r\n", "5", "5"),
+        ("city;n\na;1\nb;2\n;\nStaff;\n;\nwho;age\nBo;3\nCy;4", "6", "6"),
+    ] {
+        check_advice(text, ("skip_rows", skip), "who|age / Bo|3 / Cy|4").await;
+        check_advice(text, ("skip_footer", footer), "city|n / a|1 / b|2").await;
+    }
+    check_advice("city,kind\na,x\n\nwho,age\nBo,3\n", ("skip_rows", "3"), "who|age / Bo|3").await;
+    let odd = "who,age\nAnn,5\n\nBo,absent\nCy,6\n";
+    check_advice(odd, ("has_header", "true"), "who|age / Ann|5 / Bo|absent / Cy|6").await;
+    check_tables(&[
+        ("who,age\nAnn,5\n\nBo,n/a\nCy,6\n", "who|age / Ann|5 / Bo|n/a / Cy|6", ""),
+        ("who,town\nAnn,x\n\nBo,y\nCy,z\n", "who|town / Ann|x / Bo|y / Cy|z", ""),
+        ("who,age\n\nAnn,5\n\nBo,absent\n\nCy,6\n", "who|age / Ann|5 / Bo|absent / Cy|6", ""),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn a_block_of_another_width_above_the_table_names_the_lines_to_skip() {
+    let (table, rows) = ("day,mm\n2025-01-01,1\n2025-01-02,2\n", "day|mm / 2025-01-01|1 / 2025-01-02|2");
+    check_advice(&format!("site,lat,lon,zone\nA7,1.5,2.5,1\n{table}"), ("skip_rows", "2"), rows).await;
+    check_advice(&format!("site,lat,lon,zone\nA7,1.5,2.5,1\n\n{table}"), ("skip_rows", "3"), rows).await;
+    check_advice("site,lat\nA7,1.5\nday,mm,max\nMon,1,2\n", ("skip_rows", "2"), "day|mm|max / Mon|1|2").await;
+    let padded = "site,lat,lon\nA7,1.5,2.5\nday,mm,\nMon,1,\nTue,2,\n";
+    check_advice(padded, ("skip_rows", "2"), "day|mm|column_3 / Mon|1|NULL / Tue|2|NULL").await;
+    check_advice("k,x,y\na,1,2\nb,3\nc,4\n", ("null_padding", "true"), "k|x|y / a|1|2 / b|3|NULL / c|4|NULL").await;
+}
+
+#[tokio::test]
+async fn lines_that_look_like_rows_are_not_skipped_as_a_title() {
+    let (below, rows) = ("staff,role,age,town\nAnn,x,3,y\nBo,z,4,w\n", "staff|role|age|town / Ann|x|3|y / Bo|z|4|w");
+    for (above, lines) in [
+        ("shop,sales,,\na,1,,\nb,2,,\n,,,\n", "4"),
+        ("shop,sales,,\na,1,,\n,,,\n", "3"),
+        ("shop,kind,,\na,x,,\nb,y,,\n,,,\n", "4"),
+        ("a,1\nb,2\n\n", "3"),
+        ("1,draft\n\n", "2"),
+        ("id,,,\nA-101,,,\nA-102,,,\n", "3"),
+        ("101\n102\n\n", "3"),
+    ] {
+        check_advice(&format!("{above}{below}"), ("skip_rows", lines), rows).await;
+    }
+    for details in ["Report,Staff,,\nBy,Bo,,\nYear,2024,,\n,,,\n", "Report:,Staff\nBy:,Bo\n\n", "Staff\n2024-01-05\n\n"]
+    {
+        check_tables(&[(&format!("{details}{below}"), rows, "lines above the header")]).await;
+    }
+    let list = "id,,\nA1,,\nA2,,\nA3,late,call\nA4,,\n";
+    let said = import(list.as_bytes(), &options(&[])).await;
+    assert!(said.0.is_empty() && said.1.contains("or to 0 to read them"), "{said:?}");
+    assert_eq!(import(list.as_bytes(), &options(&[("skip_rows", "0")])).await.0.matches(" / ").count(), 4);
+}
+
+#[tokio::test]
+async fn times_need_no_seconds() {
+    check_tables(&[
+        (
+            "id,at\n1,09:00\n2,17:30\n3,8:05\n4,10:00:30\n",
+            "id|at / 1|09:00:00 / 2|17:30:00 / 3|08:05:00 / 4|10:00:30",
+            "times",
+        ),
+        ("id,lap\n1,09:00\n2,25:30\n", "id|lap / 1|09:00 / 2|25:30", ""),
+        ("id,score\n1,2:1\n", "id|score / 1|2:1", ""),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn for_copy_only_the_stated_text_is_null() {
+    let (text, types) = (b"k,n\nNA,1\nb,NA\n", [DataType::Utf8, DataType::Int32]);
+    for types_are_inferred in [false, true] {
+        let names = Some(Arc::new(["k", "n"].map(str::to_owned).into()));
+        let wanted = Inspect { types: types_are_inferred, is_copy: true, columns: None, names };
+        let error = load(text, &options(&[]), &wanted, &types).await.unwrap_err();
+        assert!(error.message.contains("line 3, column n") && error.message.ends_with("csv_null to 'NA'"), "{error}");
+        assert_eq!(load(text, &options(&[("null", "NA")]), &wanted, &types).await.unwrap(), "k|n / NULL|1 / b|NULL");
+    }
 }
 
 #[tokio::test]

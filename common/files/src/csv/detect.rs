@@ -5,6 +5,7 @@ use ancho_core::{
     convert::quoted,
     parameters::{
         CSV_COMMENT, CSV_DELIMITER, CSV_HAS_HEADER, CSV_NULL, CSV_QUOTE, CSV_SKIP_AFTER_HEADER, CSV_SKIP_ROWS,
+        WITH_HEADER,
     },
     source::ReadOptions,
 };
@@ -13,7 +14,8 @@ use super::{
     header::{self, First},
     rows::RowFormat,
     sample::{MAX_TITLE_RECORDS, Record, Sample, is_numeric},
-    syntax::Syntax,
+    sections::{self, Names},
+    syntax::{HeaderLine, Syntax},
     title,
 };
 use crate::{
@@ -34,6 +36,8 @@ pub(super) struct Head {
     pub header: Range<usize>,
     /// The last line of the rows that may belong to the header, or 0.
     pub subheader_end: u64,
+    /// Those of the header, if a later line that is one too must not be a row.
+    pub guarded: Option<Names>,
     pub notes: Vec<Note>,
 }
 
@@ -63,8 +67,9 @@ pub(super) fn head(
         comment: dialect.comment,
         spaced: false,
         skip_blank_lines: true,
-        // `COPY TO` writes a row of NULLs as delimiters, so `COPY FROM` keeps it, but never as the header.
-        skip_empty_rows: wanted.skip_empty_rows || dialect.has_header,
+        // Such a row says nothing about the layout, and is never the header.
+        skip_empty_rows: dialect.has_header || options.is_sheet,
+        header: None,
     };
     let special = [Some(syntax.delimiter), Some(syntax.quote), syntax.escape, syntax.comment];
     if !special.into_iter().flatten().all(|byte| byte.is_ascii() && byte != b'\n' && byte != b'\r') {
@@ -121,28 +126,32 @@ pub(super) fn head(
     if syntax.quote == b'"' && sample.has_single_quotes() {
         notes.push(Note::of_file(format!("values keep their single quotes; to remove them, set {CSV_QUOTE} to \"'\"")));
     }
-    if let Some(first) = sample.records.first().filter(|_| has_header && dialect.skip_rows != Some(0) && !is_literal) {
+    let is_stated = !options.detects_header && dialect.skip_rows == Some(0);
+    if let Some(first) = sample.records.first().filter(|_| has_header && !is_stated && !is_literal) {
         let (skipped, is_new) =
             (lines_above(first), wanted.types && !first.filled().any(|name| is_expected(name, &wanted)));
-        let as_header = format!("set {CSV_SKIP_ROWS} to {skipped} if it is the header");
         let is_open = is_new && sample.dropped.is_empty() && options.rows_after_header == 0;
-        let looks = if is_open { header::first_record(&sample) } else { First::Header };
+        let looks = match is_open.then(|| header::first_record(&sample)) {
+            None | Some(First::Header) => First::Header,
+            Some(_) if options.detects_header && is_made_without_header(first, &wanted) => First::Row,
+            Some(looks) => looks,
+        };
         let repeats = || first.filled().collect::<HashSet<_>>().len() < first.filled().count();
-        if detects && looks == First::Row && (options.detects_header || repeats()) {
-            if !options.detects_header {
-                let message = format!(
-                    "this line is like the rows below; set {CSV_HAS_HEADER} to false if it is one, or {as_header}"
-                );
-                return Err(Fault::new(first.range.start, message));
-            }
+        if looks == First::Row && options.detects_header {
             has_header = false;
             notes.push(Note::of_file(format!(
-                "line {} is read as a row, since it is like those below; {as_header}",
+                "line {} is read as a row, since it is like those below; if it is the header, set {WITH_HEADER}",
                 skipped + 1
             )));
+        } else if detects && looks == First::Row && repeats() {
+            let message = format!(
+                "this line is like the rows below; set {CSV_HAS_HEADER} to false if it is one, or set {CSV_SKIP_ROWS} \
+                 to {skipped} if it is the header"
+            );
+            return Err(Fault::new(first.range.start, message));
         } else if detects && (!sample.dropped.is_empty() || !is_stored_header(first, &wanted)) {
             let is_known = first.filled().all(|name| is_expected(name, &wanted));
-            notes.extend(title::check_dropped(&sample, is_known, &lines_above)?);
+            title::check_dropped(&sample, is_known, &lines_above)?;
             notes.extend(title::check_kept(&sample, bytes, wanted.types && !is_known, &lines_above)?);
         }
         if has_header && looks != First::Header && (looks != First::Unknown || options.detects_header) {
@@ -170,16 +179,35 @@ pub(super) fn head(
             )));
         }
     }
+    let guarded =
+        sample.records.first().filter(|first| has_header && options.detects_header && first.filled().count() > 1);
+    if has_header && !options.pads_rows && options.rows_after_header == 0 {
+        sections::check_widths(&sample, wanted.types && guarded.is_some(), &lines_above)?;
+    }
+    // The rows that are skipped below the header would be loaded after a second one.
+    let repeatable = guarded.filter(|_| options.rows_after_header == 0).and_then(|first| {
+        let line = &bytes[first.range.clone()];
+        HeaderLine::new(&line[..=line.iter().rposition(|byte| !matches!(byte, b'\n' | b'\r'))?])
+    });
+    let guarded = guarded.map(Names::of);
     let mut head = describe(sample, has_header, is_literal, &wanted)?;
+    // A sheet has no empty rows, only rows without cells. In CSV, they are how rows of NULLs are written.
+    (head.format.syntax.skip_empty_rows, head.format.syntax.header) = (options.is_sheet, repeatable);
     header::make_distinct(&mut head.names, &mut notes);
     head.format.pads = options.pads_rows;
-    Ok(Some(Head { subheader_end, notes, ..head }))
+    Ok(Some(Head { subheader_end, guarded, notes, ..head }))
 }
 
 /// Whether a table was made with this header, the names for its empty fields included.
 fn is_stored_header(record: &Record, wanted: &Inspect) -> bool {
     record.names().any(str::is_empty)
         && fill_names(record.names().map(str::to_owned).collect()).iter().all(|name| is_expected(name, wanted))
+}
+
+/// Whether the table has the names that are made up for a file of this width without a header.
+fn is_made_without_header(record: &Record, wanted: &Inspect) -> bool {
+    let made_up = fill_names(vec![String::new(); record.fields.len()]);
+    wanted.names.as_deref().is_some_and(|names| made_up.iter().all(|name| names.contains(name)))
 }
 
 /// Refuses a file that is a table only without the lines at its start that begin with `#`. It would fail later, with
@@ -341,12 +369,13 @@ fn describe(mut sample: Sample, has_header: bool, is_literal: bool, wanted: &Ins
         Some(header) if has_header => (header.names().take(columns).map(str::to_owned).collect(), header.range.clone()),
         _ => (vec![String::new(); columns], 0..0),
     };
-    let syntax = Syntax { skip_blank_lines: fields > 1, skip_empty_rows: wanted.skip_empty_rows, ..sample.syntax };
+    let syntax = Syntax { skip_blank_lines: fields > 1, ..sample.syntax };
     Ok(Head {
         format: RowFormat { syntax, columns, trailing: fields - columns, pads: false },
         names: fill_names(names),
         header,
         subheader_end: 0,
+        guarded: None,
         notes: Vec::new(),
     })
 }

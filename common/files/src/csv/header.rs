@@ -5,7 +5,7 @@ use ancho_core::convert::quoted;
 
 use super::{
     rows::is_null_marker,
-    sample::{Record, Sample, is_numeric, is_year},
+    sample::{Record, Sample, is_numeric, is_value, is_year},
 };
 use crate::note::Note;
 
@@ -13,7 +13,7 @@ use crate::note::Note;
 const MAX_SUBHEADERS: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+pub(super) enum Kind {
     Number,
     /// Dates, times and the like.
     Digits,
@@ -21,7 +21,7 @@ enum Kind {
 }
 
 /// `None` for a missing value.
-fn kind(value: &str) -> Option<Kind> {
+pub(super) fn kind(value: &str) -> Option<Kind> {
     let value = value.trim();
     if is_null_marker(value) || !value.contains(char::is_alphanumeric) || value.eq_ignore_ascii_case("nan") {
         return None;
@@ -84,9 +84,15 @@ pub(super) fn first_record(sample: &Sample) -> First {
         }
     }
     let next = sample.rest().iter().find(|row| row.fields.len() == first.fields.len());
-    let has_rows = next.is_some_and(|next| !has_series(first) || has_series(next));
     let is_pivot = recurring == 0 && apart >= typed && ascends(first);
     let numbers: Vec<f64> = first.filled().filter_map(|name| name.parse().ok()).collect();
+    // A few numbers show no pattern: `0,1` and `Ann,1` are more likely rows.
+    let has_pattern = first.fields.len() > 2 && numbers.len() > 1;
+    let is_series = has_series(first) && (has_pattern || apart == numbers.len()) && !next.is_some_and(has_series);
+    let is_like_rows = match next {
+        Some(_) => typed > 0 || (recurring > 2 && recurring * 2 > first.fields.len()),
+        None => sample.rest().is_empty() && first.filled().any(is_value),
+    };
     if has_index || has_name {
         // pandas numbers the columns that have no names.
         let is_numbered = (has_index || numbers.len() > 1)
@@ -97,13 +103,31 @@ pub(super) fn first_record(sample: &Sample) -> First {
     } else if has_placeholder && numbers.len() > 1 && numbers.is_sorted_by(|a, b| a < b) {
         // Classes, as in `1,2,3,>3`.
         First::Doubtful
-    } else if has_rows && !is_pivot && (typed > 0 || (recurring > 2 && recurring * 2 > first.fields.len())) {
+    } else if is_like_rows && !is_series && !(is_pivot && has_pattern && next.is_some()) {
         First::Row
     } else if recurring > 0 || first.filled().filter_map(kind).any(|kind| kind != Kind::Text) {
         First::Doubtful
     } else {
         First::Unknown
     }
+}
+
+/// Whether a record names several columns, each in its own way.
+pub(super) fn is_names(record: &Record) -> bool {
+    let mut seen = HashSet::new();
+    let is_name = |name: &str| is_year(name) || (kind(name) == Some(Kind::Text) && !is_placeholder(name));
+    record.filled().all(|name| is_name(name) && seen.insert(name)) && seen.len() > 1
+}
+
+/// Whether a record between two rows is the header of another table: it has a word where one of them has a number or a
+/// date, and shares no value with them.
+pub(super) fn parts_tables(above: &Record, names: &Record, below: &Record) -> bool {
+    let is_typed = |value: &str| kind(value).is_some_and(|kind| kind != Kind::Text);
+    let pairs = [above, below].into_iter().flat_map(|row| names.fields.iter().zip(&row.fields));
+    let mut pairs = pairs.map(|(name, value)| (name.trim(), value.trim())).filter(|(name, _)| !name.is_empty());
+    is_names(names)
+        && pairs.clone().all(|(name, value)| name != value)
+        && pairs.any(|(name, value)| is_typed(value) && !is_typed(name))
 }
 
 /// The records below the header that have only words, also above the columns of numbers and dates.

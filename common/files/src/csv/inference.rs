@@ -21,6 +21,7 @@ use super::{
     amounts,
     rows::{RowFormat, Table, is_missing, is_null_marker},
     sample::is_numeric,
+    sections::Names,
     spellings::{Spelling, Support},
 };
 use crate::text::Chunk;
@@ -84,10 +85,14 @@ impl Observed {
         Self { columns: vec![Column::default(); columns], odd_rows: OddRows::default() }
     }
 
-    /// Checks the rows of a chunk, and observes the columns that are `open`.
-    pub fn of(format: &RowFormat, chunk: &Chunk, open: &[bool], options: &ReadOptions) -> Result<Self> {
+    /// Checks the rows of a chunk, and observes the columns that are `open`. No row may have the `header`'s names.
+    pub fn of(format: &RowFormat, chunk: &Chunk, open: &[bool], header: &Names, options: &ReadOptions) -> Result<Self> {
         let (mut observed, text) = (Self::new(format.columns), chunk.text()?);
+        let mut second_header = Ok(());
         let visited = format.visit(text, options, |table, starts| {
+            if second_header.is_ok() {
+                second_header = header.check_absent(table, starts);
+            }
             for (index, column) in observed.columns.iter_mut().enumerate() {
                 if open[index]
                     && !column.guess.is_text()
@@ -104,8 +109,8 @@ impl Observed {
             }
             observed.odd_rows.visit(format, (chunk, text), table, starts);
         });
-        visited.map_err(|fault| chunk.error(fault))?;
-        observed.odd_rows.finish(chunk, text);
+        second_header.and(visited).map_err(|fault| chunk.error(fault))?;
+        observed.odd_rows.finish(format, (chunk, text), options)?;
         Ok(observed)
     }
 

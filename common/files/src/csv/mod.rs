@@ -10,6 +10,7 @@ mod header;
 mod inference;
 mod rows;
 mod sample;
+mod sections;
 pub(crate) mod sieve;
 mod spellings;
 mod syntax;
@@ -36,11 +37,12 @@ use self::{
     detect::Head,
     inference::{Collisions, Evidence, Observed, Trial},
     rows::{Leniency, Reading, Readings, RowFormat},
+    sections::{Names, Sections},
     syntax::Syntax,
 };
 use super::{
     format::{Column, Inspect, Inspection, ReadTask, Values},
-    note::Note,
+    note::{Note, Subject},
     text::{self, Chunks, Cut, Cutter, Fault, Splits, Start, Tasks},
 };
 
@@ -81,9 +83,12 @@ async fn inspect_chunks(
     options: &Arc<ReadOptions>,
     wanted: &Inspect,
 ) -> Result<(Inspection, Vec<Note>, Collisions)> {
-    let Head { format, names, subheader_end, mut notes, .. } = read_head(&mut chunks, options, wanted).await?;
+    let Head { format, names, subheader_end, guarded, mut notes, .. } = read_head(&mut chunks, options, wanted).await?;
     let mut splits = Splits::new(file, &chunks, true);
-    let mut observed = observe(chunks, format, &mut splits, options, wanted).await?;
+    let mut sections = Sections::new(format.syntax, guarded.is_some(), options);
+    let header = Arc::new(guarded.unwrap_or_default());
+    let mut observed = observe(chunks, (format, header), (&mut splits, &mut sections), options, wanted).await?;
+    notes.extend(sections.notes());
     let mut trials = Box::pin(try_spellings(observed.trials(options), file, options, wanted)).await?;
     observed.conclude(&mut trials, options);
     observed.excuse_strays(subheader_end);
@@ -91,17 +96,22 @@ async fn inspect_chunks(
     let search = observed.collisions(&trials);
     let evidence = Evidence::new(&observed.columns, &trials, format.syntax.delimiter, options);
     let (mut columns, mut readings) = (Vec::new(), Readings::new());
+    let takes_no_markers = wanted.is_copy && options.csv.null.is_none();
     for (index, (name, column)) in names.into_iter().zip(observed.columns).enumerate() {
         let (guess, mut reading) = column.decide((index, &name), &evidence, &mut notes);
         // Not all its values were observed, and it may be declared or stored with another type.
         if wanted.names.is_some() && !guess.is_typed() {
             reading.leniency = Leniency::MarkersAndUnits;
         }
+        if takes_no_markers {
+            reading.leniency = Leniency::Strict;
+        }
         if reading != Reading::default() {
             readings.insert(index, reading);
         }
         columns.push(Column { name, values: Values::Text(guess) });
     }
+    notes.retain(|note| !(takes_no_markers && matches!(note.subject, Subject::NullMarker(_))));
     let layout = text::encode_layout(&Layout { format, start: splits.start(), readings })?;
     Ok((Inspection { columns, splits: splits.finish(), layout }, notes, search))
 }
@@ -109,8 +119,8 @@ async fn inspect_chunks(
 /// Finds the splits, and observes the values if types are wanted.
 async fn observe(
     mut chunks: Chunks,
-    format: RowFormat,
-    splits: &mut Splits,
+    (format, header): (RowFormat, Arc<Names>),
+    (splits, sections): (&mut Splits, &mut Sections<'_>),
     options: &Arc<ReadOptions>,
     wanted: &Inspect,
 ) -> Result<Observed> {
@@ -124,9 +134,10 @@ async fn observe(
         };
         splits.add(&chunk);
         if wanted.types {
+            sections.check(&chunk, &mut chunks).await?;
             let open: Vec<bool> = observed.columns.iter().map(|column| !column.guess.is_text()).collect();
-            let options = Arc::clone(options);
-            let work = move || Observed::of(&format, &chunk, &open, &options);
+            let (header, options) = (Arc::clone(&header), Arc::clone(options));
+            let work = move || Observed::of(&format, &chunk, &open, &header, &options);
             if let Some(done) = tasks.push(work).await? {
                 observed.merge(done);
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use ancho_core::{
     convert::{self, BadValue, TextRules},
     error::Condition,
-    parameters::{CSV_DELIMITER, CSV_NULL_PADDING, CSV_SKIP_FOOTER, CSV_SKIP_ROWS, TypeFlag},
+    parameters::{CSV_DELIMITER, CSV_NULL, CSV_NULL_PADDING, CSV_SKIP_FOOTER, CSV_SKIP_ROWS, TypeFlag},
     source::ReadOptions,
 };
 use arrow::{array::ArrayRef, datatypes::DataType};
@@ -40,32 +40,18 @@ pub(super) struct RowFormat {
 pub(super) struct Reading {
     pub date_format: Option<String>,
     pub decimal_comma: Option<bool>,
-    #[serde(rename = "has_markers")]
     pub leniency: Leniency,
 }
 
-/// What a column takes besides plain values, unless it is read as a string. Plans hold it as a boolean.
+/// What a column takes besides plain values, unless it is read as a string.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "bool", into = "bool")]
 pub(super) enum Leniency {
     #[default]
     Strict,
-    /// Values for which [`is_missing`] holds are NULL. Only for checks within one process: a plan cannot hold it.
+    /// Values for which [`is_missing`] holds are NULL.
     Markers,
     /// Numbers may also be [`amounts::bare`]. Such a column was inspected, and has a note on that.
     MarkersAndUnits,
-}
-
-impl From<bool> for Leniency {
-    fn from(is_lenient: bool) -> Self {
-        if is_lenient { Self::MarkersAndUnits } else { Self::Strict }
-    }
-}
-
-impl From<Leniency> for bool {
-    fn from(leniency: Leniency) -> Self {
-        leniency != Leniency::Strict
-    }
 }
 
 /// By column.
@@ -136,8 +122,8 @@ impl RowFormat {
             false => {
                 format!(
                     "set {CSV_NULL_PADDING} to true if its last values are missing, or {CSV_SKIP_FOOTER} to the \
-                     number of lines from here to the end if they are no rows; or quote values that contain a \
-                     line break"
+                     number of lines from here to the end if they are no rows, or {CSV_SKIP_ROWS} to the number of \
+                     lines above if the table begins here; or quote values that contain a line break"
                 )
             }
         };
@@ -146,14 +132,14 @@ impl RowFormat {
         format!("the row has {found} field{plural} instead of {expected} (delimiter {delimiter:?}); {advice}")
     }
 
-    /// Checks the rows, and visits them a few at a time.
+    /// Checks the rows, and visits them a few at a time. Those of only delimiters tell nothing, and are left out.
     pub fn visit(
         &self,
         text: &str,
         options: &ReadOptions,
         mut visit: impl FnMut(Table<'_>, &[usize]),
     ) -> Result<(), Fault> {
-        let mut tokenizer = Tokenizer::new(self.syntax, text.as_bytes(), true);
+        let mut tokenizer = Tokenizer::new(Syntax { skip_empty_rows: true, ..self.syntax }, text.as_bytes(), true);
         let mut fields = Fields::default();
         loop {
             let starts = self.tokenize(&mut tokenizer, &mut fields, GUESS_ROWS)?;
@@ -207,12 +193,20 @@ impl RowFormat {
             if let Some(row) = array.as_ref().ok().and_then(|array| refused_null(field, array.as_ref())) {
                 let marker =
                     table.column(column, false).nth(row).flatten().filter(|value| is_null_marker(value.trim_ascii()));
-                let advice =
-                    marker.map(|marker| format!("; to keep {}, declare it as TEXT{TypeFlag}", convert::quoted(marker)));
+                let is_empty = fields.spans[row * self.columns..][..self.columns].iter().all(|span| span.is_absent());
+                let advice = match marker {
+                    Some(marker) => format!("; to keep {}, declare it as TEXT{TypeFlag}", convert::quoted(marker)),
+                    None if is_empty && self.columns > 1 => {
+                        format!(
+                            "; the line has only delimiters: remove it, or set {CSV_SKIP_FOOTER} if it is at the end"
+                        )
+                    }
+                    None => String::new(),
+                };
                 return Err(Fault {
                     at: starts[row],
                     column: Some(field.name().clone()),
-                    message: NULL_REFUSED.to_owned() + &advice.unwrap_or_default(),
+                    message: NULL_REFUSED.to_owned() + &advice,
                     condition: Some(Condition::NotNull),
                 });
             }
@@ -222,7 +216,12 @@ impl RowFormat {
                     Some(span) if span.kind != Kind::Unescaped => span.range().start,
                     _ => starts.get(bad.row).copied().unwrap_or(0),
                 };
-                Fault { at, column: Some(field.name().clone()), message: bad.message, condition }
+                let value = table.column(column, false).nth(bad.row).flatten().unwrap_or_default().trim_ascii();
+                let message = match is_null_marker(value) {
+                    true => format!("{}; if it stands for NULL, set {CSV_NULL} to '{value}'", bad.message),
+                    false => bad.message,
+                };
+                Fault { at, column: Some(field.name().clone()), message, condition }
             })
         });
         arrays.collect()
@@ -273,6 +272,14 @@ impl<'a> Table<'a> {
 
     pub fn rows(self) -> impl Iterator<Item = Self> {
         self.spans.chunks_exact(self.columns).map(move |spans| Self { spans, ..self })
+    }
+
+    /// All fields as they are written, without their quotes.
+    pub fn fields(self) -> impl Iterator<Item = &'a str> {
+        self.spans.iter().map(move |span| {
+            let source = if span.kind == Kind::Unescaped { self.unescaped } else { self.text };
+            &source[span.range()]
+        })
     }
 
     /// Only these can have a line break.

@@ -265,6 +265,11 @@ pub(super) fn is_numeric(value: &str) -> bool {
         && value.bytes().all(|byte| byte.is_ascii_digit() || b"+-.,:/ %".contains(&byte))
 }
 
+/// A number or date that hardly names a column.
+pub(super) fn is_value(field: &str) -> bool {
+    is_numeric(field) && !is_year(field)
+}
+
 pub(super) fn is_year(value: &str) -> bool {
     value.parse::<u16>().is_ok_and(|year| (1900..2100).contains(&year))
 }

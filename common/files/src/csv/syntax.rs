@@ -19,6 +19,40 @@ pub(super) struct Syntax {
     pub skip_blank_lines: bool,
     /// Lines of nothing but delimiters are skipped, too.
     pub skip_empty_rows: bool,
+    /// Lines that repeat it are skipped, as in files that were concatenated.
+    pub header: Option<HeaderLine>,
+}
+
+/// Recognizes a line without holding it, so that a [`Syntax`] can be copied.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct HeaderLine {
+    first: u8,
+    len: usize,
+    hash: u64,
+}
+
+impl HeaderLine {
+    const BOM: &'static [u8] = "\u{feff}".as_bytes();
+
+    /// `line` has no line break at its end.
+    pub fn new(line: &[u8]) -> Option<Self> {
+        Some(Self { first: *line.first()?, len: line.len(), hash: fnv1a(line) })
+    }
+
+    /// If the line at `start` is the header, also after a byte order mark, the start of the next one.
+    #[inline]
+    fn skip(&self, bytes: &[u8], mut start: usize, last: bool) -> Option<usize> {
+        if *bytes.get(start)? != self.first {
+            start += bytes[start..].starts_with(Self::BOM).then_some(Self::BOM.len())?;
+        }
+        let end = start + self.len;
+        let line = bytes.get(start..end).filter(|_| matches!(bytes.get(end), None | Some(b'\n' | b'\r')))?;
+        if fnv1a(line) == self.hash { next_line(bytes, end, last) } else { None }
+    }
+}
+
+fn fnv1a(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
 /// A field in quotes.
@@ -47,7 +81,7 @@ impl Syntax {
         let end = start + rest.iter().position(|byte| !is_blank(*byte)).unwrap_or(rest.len());
         match bytes.get(end) {
             None | Some(b'\n' | b'\r') => next_line(bytes, end, last),
-            Some(_) => None,
+            Some(_) => self.header.as_ref()?.skip(bytes, start, last),
         }
     }
 
@@ -89,7 +123,7 @@ impl Syntax {
     }
 
     /// The position after the record at `start`. `None` if only more bytes can tell.
-    fn record_end(&self, bytes: &[u8], start: usize, last: bool) -> Result<Option<usize>, Fault> {
+    pub fn record_end(&self, bytes: &[u8], start: usize, last: bool) -> Result<Option<usize>, Fault> {
         let mut from = start;
         loop {
             let at = memchr3(self.quote, b'\n', b'\r', &bytes[from..]).map_or(bytes.len(), |found| from + found);

@@ -18,7 +18,7 @@ use crate::{
 };
 
 fn copy(columns: usize) -> Inspect {
-    Inspect { columns: Some(columns), ..Inspect::default() }
+    Inspect { columns: Some(columns), is_copy: true, ..Inspect::default() }
 }
 
 fn with(csv: CsvDialect) -> ReadOptions {
@@ -43,7 +43,7 @@ async fn a_table_is_the_same_however_it_was_saved() {
         "\"id\";\"v\"\n\"1\";\"x\"\n\"2\";\"y\"\n",
         "id, v\n1, \"x\"\n2, y\n",
         "id ,v \n1,x\n2,y\n",
-        "\n,\nid,v\n1,x\n\n  \n2,y\n,\n,\n\n",
+        "\n,\nid,v\n1,x\n\n  \n2,y\n\n",
         "Report\nid,v\n1,x\n2,y\n",
         "Report,\n,\nid,v\n1,x\n2,y\n",
         "Sales, 2024\n\nid;v\n1;x\n2;y\n",
@@ -210,18 +210,11 @@ async fn types_and_lines_come_from_all_splits() {
 }
 
 #[tokio::test]
-async fn a_layout_keeps_the_form_that_released_executors_read() {
-    let layout = inspected(b"a,b\n1,NA\n2,5\n", &ReadOptions::new(Format::Csv)).await.unwrap().layout;
-    let readings = r#""readings":{"1":{"date_format":null,"decimal_comma":null,"has_markers":true}}"#;
-    assert!(layout.contains(readings), "{layout}");
-}
-
-#[tokio::test]
-async fn rows_of_delimiters_are_skipped_whether_or_not_types_are_inferred() {
-    for (skip_empty_rows, expected) in [(true, "a|b / 1|2"), (false, "a|b / NULL|NULL / 1|2")] {
-        for types in [true, false] {
-            let wanted = Inspect { types, skip_empty_rows, ..Inspect::default() };
-            assert_eq!(load(b"a,b\n,\n1,2\n", &ReadOptions::new(Format::Csv), &wanted, &[]).await.unwrap(), expected);
+async fn rows_of_delimiters_are_rows_of_nulls_except_in_a_sheet() {
+    for (is_sheet, expected) in [(true, "a|b / 1|2"), (false, "a|b / NULL|NULL / 1|2 / NULL|NULL")] {
+        for wanted in [INFER, copy(2)] {
+            let options = ReadOptions { is_sheet, ..ReadOptions::new(Format::Csv) };
+            assert_eq!(load(b",\na,b\n,\n1,2\n,\n", &options, &wanted, &[]).await.unwrap(), expected);
         }
     }
 }

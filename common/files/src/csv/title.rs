@@ -3,31 +3,31 @@ use std::collections::HashSet;
 
 use ancho_core::parameters::{CSV_HAS_HEADER, CSV_SKIP_ROWS};
 
-use super::sample::{Record, Sample, is_numeric, is_year};
+use super::{
+    header::{Kind, kind},
+    sample::{Record, Sample, is_value},
+};
 use crate::{note::Note, text::Fault};
 
-type LinesAbove<'a> = &'a dyn Fn(&Record) -> u64;
+pub(super) type LinesAbove<'a> = &'a dyn Fn(&Record) -> u64;
 
-/// The lines that were dropped as a title may be rows. `is_known` if the header has the names of a table.
-pub(super) fn check_dropped(sample: &Sample, is_known: bool, above: LinesAbove<'_>) -> Result<Option<Note>, Fault> {
-    let (Some(top), Some(header)) = (sample.dropped.first(), sample.records.first()) else { return Ok(None) };
-    let may_be_list = !is_known && title_may_be_list(sample);
-    let is_alike = may_be_list || title_has_rows(sample, is_known);
+/// Fails if the lines that were dropped as a title may be rows. `is_known` if the header has the names of a table.
+pub(super) fn check_dropped(sample: &Sample, is_known: bool, above: LinesAbove<'_>) -> Result<(), Fault> {
+    let (Some(top), Some(header)) = (sample.dropped.first(), sample.records.first()) else { return Ok(()) };
+    let is_alike = title_has_header(sample, is_known) || (!is_known && title_may_be_list(sample));
     if !is_alike && (is_known || !title_is_other_table(sample)) {
-        return Ok(None);
+        return Ok(());
     }
-    let list_goes_on = sample.rest().iter().any(|row| row.filled().count() == 1);
-    let is_list = may_be_list && list_goes_on && !header.after_gap && !sample.names_numbers(0);
     let otherwise = match is_alike && top.fields.len() == header.fields.len() {
         true => format!("to {} to read them", above(top)),
         false => "put them into a file of their own".to_owned(),
     };
-    let own = above(header);
-    let doubt = format!("the lines above it may be rows; set {CSV_SKIP_ROWS} to {own} to drop them, or {otherwise}");
-    if is_list || title_has_rows(sample, true) {
-        return Err(Fault::new(header.range.start, format!("this may be the header, but {doubt}")));
-    }
-    Ok(Some(Note::of_file(format!("line {} is read as the header, but {doubt}", own + 1))))
+    let message = format!(
+        "this may be the header, but the lines above it may be rows; set {CSV_SKIP_ROWS} to {} to drop them, or \
+         {otherwise}",
+        above(header)
+    );
+    Err(Fault::new(header.range.start, message))
 }
 
 /// The line that was kept as the header may be a title. `is_new` if it is to name new columns.
@@ -67,38 +67,47 @@ fn single_name(sample: &Sample, above: LinesAbove<'_>) -> Option<Note> {
     })
 }
 
-/// A number or date that hardly names a column.
-fn is_value(field: &str) -> bool {
-    is_numeric(field) && !is_year(field)
-}
-
-/// Whether the dropped title is itself a table: it has names of the header above other lines, or rows of numbers.
-/// Above the known header of a table, only an earlier form of that header counts.
-fn title_has_rows(sample: &Sample, is_known: bool) -> bool {
+/// Whether the dropped title has names of the header above other lines. Above the known header of a table, only an
+/// earlier form of that header counts.
+fn title_has_header(sample: &Sample, is_known: bool) -> bool {
     let Some(header) = sample.records.first() else { return false };
     let names: HashSet<&str> = header.filled().collect();
-    let is_numbers = |record: &Record| !is_known && record.filled().count() > 1 && is_numeric(record.fields[0].trim());
     sample.dropped.windows(2).any(|pair| {
         let is_header = pair[0].filled().next().is_some_and(|name| !is_known || header.filled().next() == Some(name))
             && pair[0].filled().all(|name| names.contains(name));
         // A title of one field may well be the name of a column.
         let has_row = pair[1].filled().count() > 1 || pair[1].filled().any(is_value);
-        (is_header && has_row && pair[0].filled().count() == pair[1].filled().count()) || pair.iter().all(is_numbers)
+        is_header && has_row && pair[0].filled().count() == pair[1].filled().count()
     })
 }
 
-/// Whether the dropped title has names of its own above two rows with a column of values. Details of an export, such as
-/// a place and its coordinates, look the same.
+/// Whether the dropped title has lines of several fields that read like rows. The details of an export do not: they are
+/// labels with a colon, or pairs of a label and a value whose values are of different kinds.
 fn title_is_other_table(sample: &Sample) -> bool {
-    sample.dropped.windows(3).any(|lines| {
-        let (names, rows) = (&lines[0], &lines[1..]);
-        let has_values =
-            |column: usize| rows.iter().all(|row| row.fields.get(column).is_some_and(|field| is_numeric(field.trim())));
-        names.filled().count() > 1
-            && !names.filled().any(is_value)
-            && rows.iter().all(|row| !row.after_gap && row.filled().count() == names.filled().count())
-            && (0..names.fields.len()).any(has_values)
-    })
+    let has_fields = |record: &Record| {
+        record.filled().count() > 1 && !record.fields[0].starts_with('#') && !record.fields[0].trim().ends_with(':')
+    };
+    let is_table = |lines: &[Record]| {
+        let kinds: Vec<Option<Kind>> = lines.iter().map(|line| line.filled().nth(1).and_then(kind)).collect();
+        let names = usize::from(kinds[0] == Some(Kind::Text));
+        let values: Vec<&Kind> = kinds[names..].iter().flatten().collect();
+        let is_wide = lines.iter().all(|line| line.filled().count() > 2);
+        lines.len() > 1 && (is_wide || values.windows(2).all(|pair| pair[0] == pair[1]))
+    };
+    let mut blocks = sample.dropped.chunk_by(|a, b| has_fields(a) && has_fields(b) && !b.after_gap);
+    sample.dropped.iter().any(|line| has_fields(line) && is_value(line.fields[0].trim())) || blocks.any(is_table)
+}
+
+/// The letters and digits of a code such as `AB-102`, as `a-9`. `None` without a digit, or with a space.
+fn pattern(record: &Record) -> Option<Vec<char>> {
+    let class = |c: char| match c {
+        '0'..='9' => '9',
+        _ if c.is_alphabetic() => 'a',
+        _ => c,
+    };
+    let mut pattern: Vec<char> = record.fields[0].trim().chars().map(class).collect();
+    pattern.dedup();
+    (pattern.contains(&'9') && !pattern.contains(&' ')).then_some(pattern)
 }
 
 /// Whether the dropped title may be the start of a list, and the header an entry with remarks.
@@ -107,7 +116,9 @@ fn title_may_be_list(sample: &Sample) -> bool {
     let is_entry = |record: &Record| record.fields.len() == header.fields.len() && !record.fields[0].starts_with('#');
     let entries = rows.iter().filter(|row| row.filled().count() == 1).count();
     let is_table = header.after_gap || sample.names_numbers(0) || (entries == 0 && rows.len() > 1);
-    sample.dropped.len() > 1 && sample.dropped.iter().all(is_entry) && (entries * 2 >= rows.len() || !is_table)
+    let codes: Vec<Option<Vec<char>>> = sample.dropped.iter().chain([header]).map(pattern).collect();
+    codes.windows(2).any(|pair| pair[0].is_some() && pair[0] == pair[1])
+        || (sample.dropped.len() > 1 && sample.dropped.iter().all(is_entry) && (entries * 2 >= rows.len() || !is_table))
 }
 
 /// If the first record leaves half of the columns without a name: a later one that names columns of numbers.

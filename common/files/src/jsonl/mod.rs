@@ -51,6 +51,9 @@ use super::{
 /// Most values of a batch. Rows with few of many keys are much larger in memory than in the file.
 const BATCH_VALUES: usize = 4 << 20;
 
+/// Most columns of a new table whose only row has a key for each row.
+const MAX_KEYED_COLUMNS: usize = 1000;
+
 #[derive(Serialize, Deserialize)]
 struct Layout {
     /// Of the columns.
@@ -138,7 +141,7 @@ pub(crate) async fn inspect_with_notes(
         splits.add(&chunk);
         if let Some(first) = records.found.first().filter(|_| rows == 0) {
             let first = &chunk.text()?[first.clone()];
-            (dates, likely) = (local_dates(structure, first), walk::likely_path(first.as_bytes()));
+            (dates, likely) = (local_dates(structure, first), inner_path(first, options.json_path.as_ref()));
         }
         rows += chunk.rows;
         let (found, inference) = (std::mem::take(&mut records.found), Arc::clone(&inference));
@@ -146,12 +149,17 @@ pub(crate) async fn inspect_with_notes(
             merge(file, &mut keys, done)?;
         }
     }
-    while let Some(done) = tasks.pop().await? {
-        merge(file, &mut keys, done)?;
+    let inner = likely.filter(|_| rows == 1 && structure.has_objects());
+    let keyed = inner.as_ref().filter(|path| path.has_members());
+    while let Some(done) = tasks.pop().await.map_err(|error| with_path_advice(error, keyed))? {
+        merge(file, &mut keys, done).map_err(|error| with_path_advice(error, keyed))?;
+    }
+    if keyed.is_some() && wanted.names.is_none() && keys.entries.len() > MAX_KEYED_COLUMNS {
+        let wide = format!("file {}: the document is one row of {} columns", file.name(), keys.entries.len());
+        return Err(with_path_advice(Error::invalid(wide), keyed));
     }
     let (keys, aliases) = keys.join_spellings(wanted.names.as_deref());
-    let is_document = rows == 1 && structure.has_objects() && options.json_path.is_none();
-    let mut notes = remedies(structure, &keys, likely.filter(|_| is_document).as_ref());
+    let mut notes = remedies(structure, &keys, inner.as_ref());
     let (keys, shapes): (Vec<_>, Vec<_>) = keys.entries.into_iter().unzip();
     let columns = text::fill_names(keys.clone()).into_iter().zip(&shapes);
     let columns = columns.map(|(name, shape)| Column { name, values: shape.clone().into_column() }).collect();
@@ -162,7 +170,17 @@ pub(crate) async fn inspect_with_notes(
     Ok((Inspection { columns, splits: splits.finish(), layout }, Findings { notes, shapes }))
 }
 
+/// The path to what looks like rows within a row. Below a `stated` path, only the members of an object count.
+fn inner_path(row: &str, stated: Option<&JsonPath>) -> Option<JsonPath> {
+    let inner = walk::likely_path(row.as_bytes())?;
+    let Some(stated) = stated else { return Some(inner) };
+    inner.has_members().then(|| JsonPath([stated.0.clone(), inner.0].concat()))
+}
+
 fn path_advice(path: &JsonPath) -> String {
+    if path.has_members() {
+        return format!("for a row for each key, set {JSON_PATH} to '{path}'");
+    }
     format!("for a row for each item of `{path}`, set {JSON_PATH} to '{path}'")
 }
 
@@ -173,7 +191,7 @@ fn with_path_advice(mut error: Error, likely: Option<&JsonPath>) -> Error {
     error
 }
 
-/// Notes on the options that would give other rows or columns. `inner` leads to an array in the file's only row.
+/// Notes on the options that would give other rows or columns. `inner` leads to the rows within the file's only row.
 fn remedies(structure: &Structure, keys: &Keys, inner: Option<&JsonPath>) -> Vec<Note> {
     let rows = inner.map(|path| format!("the document is read as one row; {}", path_advice(path)));
     let header = structure

@@ -16,6 +16,7 @@ use super::{
     records::{Records, are_lines},
     shape::Whole,
     value::{self, Invalid, Kind},
+    walk::value_len,
 };
 use crate::{
     columns::Known,
@@ -30,6 +31,10 @@ const GEOMETRY: &str = "geometry";
 
 /// The column of rows that are neither objects nor arrays, as DuckDB calls it.
 const PLAIN_COLUMN: &str = "json";
+
+/// The columns of a member: its key, and its value unless that is an object.
+const KEY_COLUMN: &str = "key";
+const VALUE_COLUMN: &str = "value";
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Structure {
@@ -54,6 +59,8 @@ enum Row {
     Plain,
     /// The only column, which is `JSON` and has this name.
     Whole(String),
+    /// A key and its value. With a name, the value is one column of `JSON`.
+    Member(Option<String>),
 }
 
 /// A column's name and its value.
@@ -65,7 +72,7 @@ impl Structure {
         let head = chunks.window(HEAD_BYTES).await?.0;
         let (has_arrays, stated) = (head.trim_ascii_start().starts_with(b"["), options.json_path.clone());
         let is_named = file.rsplit('/').next().is_some_and(is_geojson_name);
-        // Earlier releases read a collection as one row, and a table that has its columns goes on doing so.
+        // A table that has the columns of a whole collection takes it as one row.
         let is_geojson = (options.is_geojson || is_named) && known.field(FEATURES).is_none();
         let mut path = stated.clone().or_else(|| (!are_lines(head)).then(JsonPath::default));
         let may_be_collection =
@@ -78,6 +85,7 @@ impl Structure {
         }
         let first = first_record(chunks, path.as_ref()).await?.0;
         let row = match (options.json_column.as_deref(), first.as_deref().map(|first| (value::kind(first), first))) {
+            (name, _) if stated.as_ref().is_some_and(JsonPath::has_members) => Row::Member(name.map(str::to_owned)),
             (Some(name), _) => Row::Whole(name.to_owned()),
             (_, Some((Kind::Object, first))) if is_geojson || stated.is_some() => Row::of_object(first),
             (_, Some((Kind::Array, first))) if has_arrays || path.is_some() => Row::of_array(first, options),
@@ -130,7 +138,7 @@ impl Structure {
         let mut whole = Whole::of(known);
         match &self.row {
             Row::Feature { .. } => whole.add_json(GEOMETRY),
-            Row::Whole(name) => whole.add_json(name),
+            Row::Whole(name) | Row::Member(Some(name)) => whole.add_json(name),
             _ => {}
         }
         whole
@@ -141,6 +149,7 @@ impl Structure {
         match &self.row {
             Row::Object => value::members(record),
             Row::Feature { has_id } => feature_cells(record, *has_id),
+            Row::Member(whole) => member_cells(record, whole.as_deref()),
             Row::Plain => Ok(vec![(Cow::Borrowed(PLAIN_COLUMN), value::checked(record)?)]),
             Row::Whole(name) => Ok(vec![(Cow::Borrowed(name.as_str()), value::checked(record)?)]),
             Row::Array { names, .. } => {
@@ -204,6 +213,26 @@ fn feature_cells(feature: &str, has_id: bool) -> Result<Vec<Cell<'_, '_>>, Inval
         cells.push((name, *value));
     }
     cells.append(&mut others);
+    Ok(cells)
+}
+
+/// The key, and then the value as one column, or else the members of an object. One that is named `key` gets a number.
+fn member_cells<'s, 'a: 's>(member: &'a str, whole: Option<&'s str>) -> Result<Vec<Cell<'s, 'a>>, Invalid<'a>> {
+    let (key, rest) = member.split_at(value_len(member.as_bytes(), true).unwrap_or(0));
+    let inner = rest.trim_ascii_start().trim_start_matches(':').trim_ascii();
+    let mut cells: Vec<Cell<'s, 'a>> = match (whole, value::kind(inner)) {
+        (None, Kind::Object) => value::members(inner)?,
+        (None, Kind::Null) if inner == "null" => Vec::new(),
+        (name, _) => vec![(Cow::Borrowed(name.unwrap_or(VALUE_COLUMN)), value::checked(inner)?)],
+    };
+    if let Some(at) = cells.iter().position(|(name, _)| name == KEY_COLUMN) {
+        let mut name = format!("{KEY_COLUMN}_1");
+        while cells.iter().any(|(other, _)| *other == name) {
+            name.push_str("_1");
+        }
+        cells[at].0 = Cow::Owned(name);
+    }
+    cells.insert(0, (Cow::Borrowed(KEY_COLUMN), value::checked(key)?));
     Ok(cells)
 }
 

@@ -5,16 +5,74 @@ use ancho_core::{
 };
 use arrow::datatypes::{DataType, Field};
 
+use super::inspect_with_notes;
 use crate::{
     Values,
+    columns::Known,
     text::{
         MAX_COLUMNS,
-        testing::{INFER, inspected, load},
+        testing::{INFER, file, inspected, load},
     },
 };
 
 async fn rows(text: &str, types: &[DataType]) -> Result<String> {
     load(text.as_bytes(), &ReadOptions::new(Format::Jsonl), &INFER, types).await
+}
+
+fn with(params: &[(&str, &str)]) -> ReadOptions {
+    let params = params.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    SourceSpec::of("file:///t.json", params).unwrap().read_options().unwrap()
+}
+
+#[tokio::test]
+async fn the_members_of_an_object_can_be_its_rows() {
+    for (text, path, expected) in [
+        (r#"{"k0":{"n":0,"s":"x"},"k1":{"n":1}}"#, "$.*", "key|n|s / k0|0|x / k1|1|NULL"),
+        ("{\r\n \"a\\\"\" : {\"n\": 1} ,\r\n \"b\": null\r\n}\r\n", "*", "key|n / a\"|1 / b|NULL"),
+        (r#"{"ok":true,"data":{"a":1,"b":2}} {"data":{"c":3}} {"data":{}}"#, "data.*", "key|value / a|1 / b|2 / c|3"),
+        (r#"[{"a":{"key":1,"key_1":2}}]"#, "*", "key|key_1_1|key_1 / a|1|2"),
+    ] {
+        let found = load(text.as_bytes(), &with(&[("json_path", path)]), &INFER, &[]).await;
+        assert_eq!(found.unwrap(), expected, "{text}");
+    }
+    let whole = with(&[("json_path", "*"), ("json_column", "doc")]);
+    assert_eq!(load(br#"{"a":{"n":1}}"#, &whole, &INFER, &[]).await.unwrap(), r#"key|doc / a|{"n":1}"#);
+    for (text, cause) in [
+        (r#"{"a" 1}"#, "expected `:`"),
+        (r#"{"a":}"#, "expected a value"),
+        (r#"{"a":1"#, "ends inside"),
+        ("7", "no document has"),
+    ] {
+        let error = load(text.as_bytes(), &with(&[("json_path", "*")]), &INFER, &[]).await.unwrap_err();
+        assert!(error.message.contains(cause), "{text}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn an_object_with_a_key_for_each_row_names_its_path() {
+    let keyed = |count: usize| {
+        let members: Vec<String> = (0..count).map(|n| format!(r#""k{n}":{{"n":{n},"s":"x"}}"#)).collect();
+        format!("{{{}}}", members.join(","))
+    };
+    let nested = format!(r#"{{"total":3,"data":{}}}"#, keyed(3));
+    for (text, stated, advised, loads) in [
+        (keyed(300), None, Some("$.*"), true),
+        (keyed(1001), None, Some("$.*"), false),
+        (keyed(MAX_COLUMNS + 1), None, Some("$.*"), false),
+        (nested.clone(), None, Some("data.*"), true),
+        (nested, Some("data"), Some("data.*"), true),
+        (r#"{"a":{"x":1},"b":{"y":1},"c":{"z":1}}"#.to_owned(), None, None, true),
+        (format!("{0}\n{0}\n", keyed(3)), None, None, true),
+    ] {
+        let (file, options) = (file(text.as_bytes()).await, with(stated.map(|path| ("json_path", path)).as_slice()));
+        let found = inspect_with_notes(&file, &options, &INFER, &Known::default()).await;
+        assert_eq!(found.is_ok(), loads, "{advised:?}");
+        let said: String =
+            found.map_or_else(|error| error.message, |found| found.1.notes.into_iter().map(|note| note.text).collect());
+        let path =
+            said.split_once("for a row for each key, set json_path to ").map(|(_, path)| path.trim_matches('\''));
+        assert_eq!(path, advised, "{said}");
+    }
 }
 
 fn struct_of(name: &str, data_type: DataType) -> DataType {

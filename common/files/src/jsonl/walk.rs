@@ -100,6 +100,9 @@ impl Walk {
                 self.expect = Expect::Value(role);
                 return self.value(role, rest, last);
             }
+            (Expect::FirstOrClose | Expect::Key, [b'"', ..]) if self.step() == Some(&Step::Members) => {
+                return self.member(rest, last);
+            }
             (Expect::FirstOrClose | Expect::Key, [b'"', ..]) => return self.key(rest),
             (Expect::FirstOrClose | Expect::Key, _) => return Err("invalid JSON: expected a key in quotes".to_owned()),
             (Expect::Colon(role), [b':', ..]) => Expect::Value(role),
@@ -123,10 +126,31 @@ impl Walk {
         open.items += 1;
         match self.path.0.get(open.step) {
             None => Role::Row,
-            Some(Step::Key(_)) => Role::Reached(open.step),
+            Some(Step::Key(_) | Step::Members) => Role::Reached(open.step),
             Some(Step::Index(index)) if *index == open.items - 1 => Role::Reached(open.step + 1),
             Some(Step::Index(_)) => Role::Skipped,
         }
+    }
+
+    /// That which chooses among the values of the innermost array or object.
+    fn step(&self) -> Option<&Step> {
+        self.path.0.get(self.open.last()?.step)
+    }
+
+    /// A key and its value, as one row.
+    fn member(&mut self, rest: &[u8], last: bool) -> Result<Option<Piece>, String> {
+        let Some(key) = value_len(rest, false) else { return Ok(None) };
+        let value = match rest[key..].trim_ascii_start() {
+            [] => return Ok(None),
+            [b':', value @ ..] => value.trim_ascii_start(),
+            _ => return Err("invalid JSON: expected `:`".to_owned()),
+        };
+        let Some(len) = value_len(value, last) else { return Ok(None) };
+        if len == 0 {
+            return Err("invalid JSON: expected a value".to_owned());
+        }
+        self.expect = Expect::CommaOrClose;
+        Ok(Some(Piece::Row(rest.len() - value.len() + len)))
     }
 
     fn key(&mut self, rest: &[u8]) -> Result<Option<Piece>, String> {
@@ -145,6 +169,10 @@ impl Walk {
             role = match (self.path.0.get(step), rest[0]) {
                 (_, b'[') => return self.enter(b']', step),
                 (Some(Step::Key(_)), b'{') => return self.enter(b'}', step),
+                (Some(Step::Members), b'{') => {
+                    self.has_arrived = true;
+                    return self.enter(b'}', step);
+                }
                 (None, b'{') => Role::Row,
                 (None, _) if step == 0 => return Err("expected a JSON object or an array of rows".to_owned()),
                 (Some(_), _) | (None, b'n') => Role::Skipped,
@@ -238,7 +266,8 @@ pub(super) fn value_len(bytes: &[u8], last: bool) -> Option<usize> {
     end.or(last.then_some(bytes.len()))
 }
 
-/// The path to the largest array of objects or arrays in an object, whose end may be missing.
+/// The path to the largest array of objects or arrays in an object, or to members that look like rows. Its end may be
+/// missing.
 pub(super) fn likely_path(object: &[u8]) -> Option<JsonPath> {
     let (_, mut steps) = largest_array(object.trim_ascii_start(), HINT_DEPTH)?;
     steps.reverse();
@@ -251,7 +280,9 @@ fn largest_array(value: &[u8], depth: usize) -> Option<(usize, Vec<Step>)> {
         return matches!(items.trim_ascii_start(), [b'{' | b'[', ..]).then(|| (value.len(), Vec::new()));
     }
     let (mut rest, mut largest) = (value.strip_prefix(b"{").filter(|_| depth > 0), None::<(usize, Vec<Step>)>);
+    let mut values = Vec::new();
     while let Some((key, value, after)) = rest.and_then(first_member) {
+        values.push(value);
         if let Some((bytes, mut steps)) = largest_array(value, depth - 1)
             && largest.as_ref().is_none_or(|(most, _)| bytes > *most)
         {
@@ -260,7 +291,19 @@ fn largest_array(value: &[u8], depth: usize) -> Option<(usize, Vec<Step>)> {
         }
         rest = after.trim_ascii_start().strip_prefix(b",");
     }
-    largest
+    if are_rows(&values) { Some((value.len(), vec![Step::Members])) } else { largest }
+}
+
+/// Whether an object with these values has a key for each row: they are objects that begin alike, or they are many.
+fn are_rows(values: &[&[u8]]) -> bool {
+    let first_key = |value: &[u8]| value.strip_prefix(b"{").and_then(first_member).map(|(key, ..)| key);
+    let objects = values.iter().filter(|value| value.starts_with(b"{")).count();
+    match values.len() {
+        ..3 => false,
+        3..20 => values.iter().all(|value| first_key(value).is_some_and(|key| Some(key) == first_key(values[0]))),
+        20..100 => objects + 1 >= values.len(),
+        _ => true,
+    }
 }
 
 /// The key, the value, and what follows them.

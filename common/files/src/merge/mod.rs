@@ -79,10 +79,10 @@ impl Merger {
     pub(super) fn inspect(&self, directories: &[Directory]) -> Inspect {
         let names = self.names.clone();
         match &self.wanted {
-            Columns::Inferred { .. } => Inspect { types: true, skip_empty_rows: true, columns: None, names },
-            Columns::Given { skip_empty_rows, exact, .. } => {
+            Columns::Inferred { .. } => Inspect { types: true, is_copy: false, columns: None, names },
+            Columns::Given { is_copy, exact, .. } => {
                 let columns = self.by_position.then(|| self.not_in(directories).len());
-                Inspect { types: exact.is_some(), skip_empty_rows: *skip_empty_rows, columns, names }
+                Inspect { types: exact.is_some(), is_copy: *is_copy, columns, names }
             }
         }
     }

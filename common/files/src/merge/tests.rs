@@ -167,7 +167,7 @@ fn directory_values_with_a_fraction_that_ends_in_zero_are_strings() {
 /// The error of an import of this file into a table with the column `v`.
 fn inexact(data_type: &DataType, path: &str, columns: &[Column]) -> Option<String> {
     let fields = fields(&[("v", data_type.clone())]);
-    let given = Columns::Given { exact: Some(fields.clone()), fields, strict: false, skip_empty_rows: true };
+    let given = Columns::Given { exact: Some(fields.clone()), fields, strict: false, is_copy: false };
     let mut merger = Merger::new(given, false);
     merger.add(path, columns, Vec::new(), &directories(path)).unwrap();
     merger.check_exact().err().map(|error| error.message)

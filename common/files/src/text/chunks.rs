@@ -90,6 +90,16 @@ impl Chunk {
         self.origin.line + self.line_breaks - self.origin.lines.breaks(&self.bytes[at..])
     }
 
+    /// The number of its last line that is not empty.
+    pub fn last_line(&self) -> Option<u64> {
+        let last = self.bytes.iter().rposition(|byte| !matches!(byte, b'\n' | b'\r'))?;
+        Some(self.line_near_end(last + 1))
+    }
+
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
     pub fn has_more_lines_than_rows(&self) -> bool {
         self.line_breaks + u64::from(!matches!(self.bytes.last(), Some(b'\n' | b'\r'))) > self.rows as u64
     }
@@ -209,6 +219,11 @@ impl Chunks {
         self.offset += len as u64;
         self.origin.line += line_breaks;
         chunk
+    }
+
+    /// Of the file.
+    pub fn name(&self) -> &str {
+        &self.origin.name
     }
 
     /// Of the next byte in the decoded text.

@@ -12,7 +12,7 @@ use object_store::{ObjectStoreExt, memory::InMemory, path::Path};
 use crate::{Inspect, Inspection, ReadTask, inspect, read};
 
 /// What a dataset asks for.
-pub const INFER: Inspect = Inspect { types: true, skip_empty_rows: true, columns: None, names: None };
+pub const INFER: Inspect = Inspect { types: true, is_copy: false, columns: None, names: None };
 
 pub async fn file(bytes: &[u8]) -> SourceFile {
     let (store, path) = (Arc::new(InMemory::new()), Path::from("t"));

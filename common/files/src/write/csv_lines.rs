@@ -16,6 +16,7 @@ pub(super) struct CsvLines {
     null: Vec<u8>,
     /// Whoever reads it takes `""` for NULL.
     quoted_is_null: bool,
+    has_header: bool,
 }
 
 impl CsvLines {
@@ -32,6 +33,7 @@ impl CsvLines {
             comment: dialect.comment,
             null,
             quoted_is_null: dialect.quoted_is_null,
+            has_header: dialect.has_header,
         })
     }
 
@@ -66,8 +68,12 @@ impl CsvLines {
         let columns = columns.collect::<Result<Vec<_>, ArrowError>>()?;
         // Of dictionaries the value counts, and columns of type Null have no bitmap of their own.
         let nulls: Vec<_> = batch.columns().iter().map(|column| column.logical_nulls()).collect();
-        let mut text = String::new();
+        let (mut text, mut header) = (String::new(), Vec::new());
+        if self.has_header && columns.len() > 1 {
+            self.header(batch, &mut header);
+        }
         for row in 0..batch.num_rows() {
+            let start = out.len();
             for (index, (column, nulls)) in columns.iter().zip(&nulls).enumerate() {
                 if index > 0 {
                     out.push(self.fields.delimiter);
@@ -87,6 +93,16 @@ impl CsvLines {
                 self.value(text.as_bytes(), index, out);
             }
             out.push(b'\n');
+            // A reader skips a line that repeats the header.
+            if out[start..] == header {
+                out.truncate(start);
+                for field in schema.fields() {
+                    self.fields.write(field.name().as_bytes(), true, out);
+                    out.push(self.fields.delimiter);
+                }
+                out.pop();
+                out.push(b'\n');
+            }
         }
         Ok(())
     }
@@ -135,6 +151,13 @@ mod tests {
             CsvDialect { delimiter: Some(b'|'), escape: Some(b'\\'), comment: Some(b'#'), ..CsvDialect::default() };
         let expected = "s,t|n|nothing\n\"\"|1|\n||\n\"a,\\\"b\\\"\nc\"|-3|\n\"#x\"||\n";
         assert_eq!(text(columns, &other), expected);
+    }
+
+    #[test]
+    fn a_row_that_equals_the_header_is_quoted() {
+        let column = |values: [&str; 2]| -> ArrayRef { Arc::new(StringArray::from(values.to_vec())) };
+        let columns = vec![("a", column(["a", "a"])), ("b", column(["b", "c"]))];
+        assert_eq!(text(columns, &CsvDialect::default()), "a,b\n\"a\",\"b\"\na,c\n");
     }
 
     #[test]

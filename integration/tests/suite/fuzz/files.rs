@@ -32,7 +32,7 @@ async fn load(bytes: &[u8], format: Format) -> anyhow::Result<()> {
     store.put(&path, bytes.to_vec().into()).await?;
     let meta = store.head(&path).await?;
     let file = SourceFile::new(store, meta, "t".to_owned());
-    let found = inspect(&file, &options, &Inspect { types: true, skip_empty_rows: true, ..Inspect::default() }).await?;
+    let found = inspect(&file, &options, &Inspect { types: true, ..Inspect::default() }).await?;
     let fields = found.columns.iter().map(|column| {
         let data_type = match &column.values {
             Values::Json => DataType::Utf8,

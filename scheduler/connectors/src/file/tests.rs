@@ -96,6 +96,19 @@ async fn files_and_their_directories_are_one_table() {
 }
 
 #[tokio::test]
+async fn an_empty_directory_value_is_null_only_where_it_is_no_string() {
+    let directory = tempfile::tempdir().unwrap();
+    for (id, path) in ["s=/n=", "s=a/n=7", "s=__HIVE_DEFAULT_PARTITION__/n=8"].into_iter().enumerate() {
+        std::fs::create_dir_all(directory.path().join(path)).unwrap();
+        std::fs::write(directory.path().join(path).join("a.csv"), format!("id\n{id}\n")).unwrap();
+    }
+    let table = table(&source(&directory, "", &[])).await.unwrap();
+    for (filter, id) in [("s = ''", "0"), ("s IS NULL", "2"), ("n IS NULL", "0"), ("n + 1 = 8", "1")] {
+        assert_eq!(rows(Arc::clone(&table), &format!("SELECT id FROM t WHERE {filter}")).await, [id], "{filter}");
+    }
+}
+
+#[tokio::test]
 async fn filters_prune_directories() {
     let (directory, session) = (hive(), SessionContext::new().state());
     let table = table(&source(&directory, "", &[])).await.unwrap();
@@ -184,7 +197,7 @@ async fn json_integers_that_a_double_would_round_are_kept_or_refused() {
     assert_eq!(rows(Arc::new(table), "SELECT v FROM t ORDER BY v").await, ["0.5", "9007199254740993.0"]);
 
     let fields = vec![Arc::new(Field::new("v", DataType::Float64, true))];
-    let given = Columns::Given { exact: Some(fields.clone()), fields, strict: true, skip_empty_rows: true };
+    let given = Columns::Given { exact: Some(fields.clone()), fields, strict: true, is_copy: false };
     let error = open(&source, given).await.unwrap_err();
     assert!(error.message.contains("b.jsonl at line 1, column v") && error.message.contains("v=DOUBLE"), "{error}");
 }
@@ -200,8 +213,7 @@ async fn an_appended_value_that_would_change_names_its_line() {
         (DataType::Time32(arrow::datatypes::TimeUnit::Second), "10:00:00", "10:00:00.5", "COPY"),
     ] {
         let fields = vec![Arc::new(Field::new("v", data_type, true))];
-        let given =
-            |exact| Columns::Given { exact: Some(exact), fields: fields.clone(), strict: true, skip_empty_rows: true };
+        let given = |exact| Columns::Given { exact: Some(exact), fields: fields.clone(), strict: true, is_copy: false };
         std::fs::write(directory.path().join("a.csv"), format!("v\n{kept}\n")).unwrap();
         let table = open(&source, given(fields.clone())).await.unwrap();
         assert_eq!(rows(Arc::new(table), "SELECT v FROM t").await, [kept]);
@@ -243,7 +255,7 @@ async fn appended_json_is_kept_or_refused_at_any_depth() {
         let ((_old, old), (_new, new)) = (json_files(&[first]), json_files(&[appended]));
         let table = open(&old, Columns::Inferred { declared: Vec::new(), stored: None }).await.unwrap();
         let fields = table.schema.fields().to_vec();
-        let given = Columns::Given { exact: Some(fields.clone()), fields, strict: true, skip_empty_rows: true };
+        let given = Columns::Given { exact: Some(fields.clone()), fields, strict: true, is_copy: false };
         match open(&new, given).await {
             Ok(_) => assert!(kept, "{appended}"),
             Err(error) => {

@@ -1,10 +1,11 @@
 //! Applies a whole spec: its settings, its catalogs and then each dataset.
 use ancho_control::{
     raft::submit::propose,
-    state::{Command, TableName},
+    state::{ClusterState, Command, TableName},
 };
 use ancho_core::{
     error::{Error, Result},
+    release::ClusterVersion,
     spec::{ClusterSpec, DatasetSpec, environment_notices, results_cache::ResultsCacheOptions},
 };
 use serde_json::{Value, json};
@@ -46,6 +47,9 @@ impl Applier<'_> {
             }
         }
         let state = self.engine.node().linearizable().await?;
+        for dataset in &mut spec.datasets {
+            settle_files(&state, spec.stated_headers.contains(&dataset.name), dataset)?;
+        }
         warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| comparisons::settle_mapping(&state, dataset)));
         warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
         warnings.extend(datasets::streams::triggers_notice(&state, &spec.datasets, &spec.catalogs));
@@ -93,6 +97,28 @@ impl Applier<'_> {
         }
         Ok(None)
     }
+}
+
+/// Records that the header of CSV files is detected, unless the spec states it. A dataset that takes the first line of
+/// the same files as their header goes on doing so, since its columns and rows would change.
+///
+/// # Errors
+/// An option needs a later cluster version.
+fn settle_files(state: &ClusterState, states_header: bool, spec: &mut DatasetSpec) -> Result<()> {
+    if spec.source.read_options().and_then(|options| options.json_path).is_some_and(|path| path.has_members()) {
+        state.require(ClusterVersion::V5, "a dataset with `*` in json_path")?;
+    }
+    let former = state.table(&TableName::of_dataset(&spec.name)).and_then(|table| table.dataset.as_ref()?.spec().ok());
+    let former = former.filter(|former| former.source.from.to_string() == spec.source.from.to_string());
+    let detects = match former.and_then(|former| former.source.read_options()) {
+        Some(stored) if stored.csv.has_header => stored.detects_header,
+        // A scheduler of version 4 would take the setting for a change of the spec, and load the dataset again.
+        _ => state.cluster_version() >= ClusterVersion::V5,
+    };
+    if detects && !states_header {
+        spec.source.detect_header();
+    }
+    Ok(())
 }
 
 fn failed(spec: &DatasetSpec, error: &Error) -> Value {

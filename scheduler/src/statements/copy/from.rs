@@ -120,7 +120,7 @@ async fn open(
     let files = Box::pin(engine.file_guard().read("COPY", source)).await?;
     let Some(failed) = failed else { return files.open(session, Columns::copied(fields, strict)).await };
     // A detected spelling must not also cost a value its digits or its unit.
-    let exact = Columns::Given { exact: Some(fields.clone()), fields, strict, skip_empty_rows: false };
+    let exact = Columns::Given { exact: Some(fields.clone()), fields, strict, is_copy: true };
     let opened = match files.open(session, exact).await {
         // All values convert, but one would change. That error advises the flags of an import.
         Err(error) if error.kind == ErrorKind::Unsupported => return Err(failed.clone()),

@@ -25,7 +25,7 @@ pub(super) fn files_and_style(
         options.extract_if(.., |(name, _)| SWITCHES.contains(&name.as_str())).collect();
     let states_header =
         options.iter().any(|(name, value)| long_option_name(name) == "csv_has_header" && value != "auto");
-    let files = files::source(location, options)?;
+    let files = if reads { files::source_to_read(location, options) } else { files::source(location, options) }?;
     let written = files.read_options().filter(|_| !reads).map(|options| options.format);
     if states_header && written == Some(Format::Jsonl) {
         return Err(Error::invalid("csv_has_header (header) is an option for writing CSV; remove it"));

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 /// The name of the option.
 pub const JSON_PATH: &str = "json_path";
 
-const SYNTAX: &str = r#"write keys with dots between them, such as `data`, `result.items`, `"a.b".rows` or `[1]`"#;
+const SYNTAX: &str =
+    r#"write keys with dots between them, such as `data`, `result.items`, `"a.b".rows`, `[1]` or `data.*`"#;
 
 /// The steps from a document to its rows; none if it is their array.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +20,8 @@ pub enum Step {
     Key(String),
     /// An item of an array, from 0.
     Index(usize),
+    /// Each member of an object, with its key. Only the last step.
+    Members,
 }
 
 impl JsonPath {
@@ -40,6 +43,10 @@ impl JsonPath {
                 continue;
             }
             let key = rest.strip_prefix('.').or((rest.len() == text.len()).then_some(rest)).ok_or(SYNTAX)?;
+            if key == "*" {
+                steps.push(Step::Members);
+                break;
+            }
             let mut strings = serde_json::Deserializer::from_str(key).into_iter::<String>();
             let (name, len) = if key.starts_with('"') {
                 (strings.next().and_then(Result::ok).ok_or(SYNTAX)?, strings.byte_offset())
@@ -51,6 +58,12 @@ impl JsonPath {
             rest = &key[len..];
         }
         if text.is_empty() { Err(SYNTAX) } else { Ok(Self(steps)) }
+    }
+
+    /// Whether the rows are the members of an object.
+    #[must_use]
+    pub fn has_members(&self) -> bool {
+        self.0.last() == Some(&Step::Members)
     }
 }
 
@@ -66,6 +79,7 @@ impl fmt::Display for JsonPath {
                 Step::Key(key) if is_plain(key) => write!(f, "{dot}{key}")?,
                 Step::Key(key) => write!(f, "{dot}{}", serde_json::Value::from(key.as_str()))?,
                 Step::Index(index) => write!(f, "[{index}]")?,
+                Step::Members => f.write_str(if at == 0 { "$.*" } else { ".*" })?,
             }
         }
         Ok(())
@@ -86,12 +100,15 @@ mod tests {
             ("$[1]", "[1]"),
             ("$values", r#""$values""#),
             ("$", "$"),
+            ("*", "$.*"),
+            ("$.data.*", "data.*"),
+            (r#""*""#, r#""*""#),
         ] {
             let path = JsonPath::parse(written).unwrap();
             assert_eq!(path.to_string(), shown);
             assert_eq!(JsonPath::parse(shown).unwrap(), path);
         }
-        for wrong in ["", "a..b", "a.", "a[", "a[-1]", "a.*", "\"a", "\"a\"b"] {
+        for wrong in ["", "a..b", "a.", "a[", "a[-1]", "a.*.b", "\"a", "\"a\"b"] {
             assert!(JsonPath::parse(wrong).is_err(), "{wrong}");
         }
     }

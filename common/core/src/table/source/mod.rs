@@ -104,6 +104,17 @@ impl SourceSpec {
         self.format.options()
     }
 
+    /// The parameters that say whether CSV files have a header.
+    pub const HEADER_PARAMS: [&'static str; 2] = [options::HAS_HEADER, "tsv_has_header"];
+
+    /// Lets the lines of CSV files tell their header, which is the default for reading. It is not applied when the
+    /// parameters are read, since files are written with a header, and stored datasets keep their setting.
+    pub fn detect_header(&mut self) {
+        if let Some(options) = self.read_options().filter(|options| options.format == Format::Csv) {
+            self.format = FileFormat::Files(Box::new(ReadOptions { detects_header: true, ..options }));
+        }
+    }
+
     /// Whether both may have been declared with the same words. [`FileFormat::Csv`] does not record whether its comma
     /// was stated, so it also matches the options that state one.
     #[must_use]

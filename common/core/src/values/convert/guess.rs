@@ -101,11 +101,10 @@ impl Guess {
         }
     }
 
-    /// Takes a value into account as a time of day, which has seconds: `12:30` may as well be a duration or a score.
+    /// Takes a value into account as a time of day, with or without seconds.
     pub fn observe_time(&mut self, value: &str) {
-        let is_time = value.len() <= "00:00:00.000000000".len()
-            && (value.matches(':').count() == 2 || value.ends_with(['M', 'm']))
-            && string_to_time_nanoseconds(value).is_ok_and(|time| time < DAY);
+        let is_time =
+            value.len() <= "00:00:00.000000000".len() && string_to_time_nanoseconds(value).is_ok_and(|time| time < DAY);
         self.has_value = true;
         self.ruled_out |= if is_time { ALL & !TIME } else { ALL };
     }

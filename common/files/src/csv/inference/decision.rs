@@ -103,7 +103,7 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Earlier releases load such numbers as strings, so a doubt leaves them so.
+    /// Such numbers may be codes, so a doubt leaves them strings.
     fn choose_with_marks(&self, trials: &[&'a Trial]) -> Choice<'a> {
         let is_stated = self.options.text.decimal_comma.is_some();
         let mut sure = trials.iter().copied().filter(|trial| {
@@ -226,7 +226,7 @@ impl Column {
         notes: &mut Vec<Note>,
     ) -> (Guess, Reading) {
         let Self { mut guess, mut marker, stray, is_padded, .. } = self;
-        // Earlier releases load such a column as strings, so two readings must not fail it.
+        // Such a column may be meant as strings, so two readings must not fail it.
         let is_lenient = is_padded || marker.is_some();
         let (mut reading, rules) = (Reading::default(), &evidence.options.text);
         let mut note = |subject: Subject, text: String| notes.push(Note { subject, text });

@@ -1,6 +1,7 @@
 //! Rows that are valid CSV, but may not be what their author meant: a footer, and rows within stray quotes.
 use ancho_core::{
     convert::quoted,
+    error::Result,
     parameters::{CSV_QUOTE, CSV_SKIP_FOOTER},
     source::ReadOptions,
 };
@@ -21,8 +22,6 @@ const TAIL_ROWS: usize = 8;
 /// One of the last rows.
 struct TailRow {
     fields: Vec<Option<String>>,
-    /// Where it starts in its chunk, from which `finish` finds its `line`.
-    start: usize,
     line: u64,
 }
 
@@ -40,8 +39,8 @@ impl TailRow {
 #[derive(Default)]
 pub(in crate::csv) struct OddRows {
     tail: Vec<TailRow>,
-    /// The rows of its chunk that were visited so far.
-    visited: usize,
+    /// Where the last rows start in their chunk, until `finish` reads them.
+    tail_starts: Vec<usize>,
     totals: Totals,
     /// Rows whose second field is empty, in a table of three or more columns.
     gaps: usize,
@@ -54,12 +53,7 @@ pub(in crate::csv) struct OddRows {
 impl OddRows {
     /// Takes the next rows of a chunk, which start at these offsets of its text.
     pub fn visit(&mut self, format: &RowFormat, (chunk, text): (&Chunk, &str), table: Table<'_>, starts: &[usize]) {
-        let above_tail = chunk.rows.saturating_sub(self.visited + TAIL_ROWS);
-        self.visited += starts.len();
-        for (row, start) in table.rows().zip(starts).skip(above_tail) {
-            let field = |column: usize| row.column(column, false).next().flatten().map(str::to_owned);
-            self.push(TailRow { fields: (0..format.columns).map(field).collect(), start: *start, line: 0 });
-        }
+        self.tail_starts.extend(&starts[starts.len().saturating_sub(TAIL_ROWS)..]);
         self.totals.visit(table, format.columns, chunk.line());
         if format.columns > 2 {
             self.gaps += table.column(1, false).filter(Option::is_none).count();
@@ -84,12 +78,17 @@ impl OddRows {
     }
 
     /// After the last rows of the chunk.
-    pub fn finish(&mut self, chunk: &Chunk, text: &str) {
-        let end = text.trim_end_matches(['\r', '\n']).len();
-        for row in &mut self.tail {
-            row.line = chunk.line_near_end(row.start);
-        }
-        self.last_line = (end > 0).then(|| chunk.line_near_end(end));
+    pub fn finish(&mut self, format: &RowFormat, (chunk, text): (&Chunk, &str), options: &ReadOptions) -> Result<()> {
+        self.last_line = chunk.last_line();
+        let first = self.tail_starts.iter().rev().take(TAIL_ROWS).min().map_or(text.len(), |start| *start);
+        let visited = format.visit(&text[first..], options, |table, starts| {
+            for (row, start) in table.rows().zip(starts) {
+                let field = |column: usize| row.column(column, false).next().flatten().map(str::to_owned);
+                let fields = (0..format.columns).map(field).collect();
+                self.push(TailRow { fields, line: chunk.line_near_end(first + start) });
+            }
+        });
+        visited.map_err(|fault| chunk.error(fault))
     }
 
     /// Adds the rows that follow.

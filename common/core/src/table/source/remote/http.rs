@@ -202,6 +202,9 @@ impl Options {
             "health_probe" => self.health_probe = Some(requests::decoded_path(text).map(|_| text.to_owned())?),
             "file_format" if ["auto", "json", "text"].contains(&text) => self.is_text = text == "text",
             "file_format" => return Err("with request filters, write `json` or `text`".to_owned()),
+            JSON_PATH if JsonPath::parse(text)?.has_members() => {
+                return Err("`*` is only for files: name the object, and take it apart with json_each".to_owned());
+            }
             JSON_PATH => self.json_path = Some(JsonPath::parse(text)?),
             PAGINATION if text == "auto" || switch(text)? => self.pagination = Pagination::UpTo(DEFAULT_MAX_PAGES),
             PAGINATION => self.pagination = Pagination::Disabled,
