@@ -59,7 +59,7 @@ fn draw(random: &mut StdRng) -> Drawn {
             false => field,
         };
         lines.push(fields.map(quote).join(delimiter));
-        lines.extend(random.random_bool(0.1).then(|| padding.clone()));
+        lines.extend(random.random_bool(0.1).then(String::new));
     }
     lines.extend(footer.iter().map(|line| format!("{line}{padding}")));
     let line_end = pick(random, &["\n", "\r\n"]);

@@ -22,6 +22,7 @@ pub async fn check(runner: &Runner, dir: &Path) {
     runner.check("a stored table keeps its types", stored_types(client, dir)).await;
     runner.check("missing columns join at the end", missing_columns(client, dir)).await;
     runner.check("Hive columns join at the end", missing_hive_columns(client, dir)).await;
+    runner.check("a dataset keeps its header until the spec states another", kept_header(client, dir)).await;
 }
 
 async fn apply(client: &Client, table: &str, from: &Path) -> client::Result<()> {
@@ -108,6 +109,30 @@ async fn missing_columns(client: &Client, dir: &Path) -> anyhow::Result<()> {
     let after = rows(client, "DESCRIBE growing").await?;
     ensure!(after.starts_with(&before), "the columns were {before:?} and are {after:?}");
     gives(client, "SELECT * FROM growing", &["2|7|new"]).await
+}
+
+/// `true` is stored as release 0.3.0 stored a spec without the option.
+async fn kept_header(client: &Client, dir: &Path) -> anyhow::Result<()> {
+    let path = dir.join("headless.csv");
+    let with = |header: &str| {
+        let options = [("csv_has_header".to_owned(), header.to_owned())];
+        spec("headless", &url(&path), &options, json!({ "acceleration": { "enabled": true } }))
+    };
+    write(&path, "1,10\n2,20\n")?;
+    client.apply(&with("true")).await?;
+    write(&path, "1,10\n3,30\n")?;
+    apply(client, "headless", &path).await?;
+    gives(client, "SELECT * FROM headless", &["2|20"]).await?;
+    refresh(client, "headless").await?;
+    gives(client, r#"SELECT "1", "10" FROM headless"#, &["3|30"]).await?;
+    client.apply(&with("auto")).await?;
+    gives(client, "SELECT * FROM headless", &["1|10", "3|30"]).await?;
+    // Alone, this line would be a header.
+    write(&path, "2024,2025\n")?;
+    apply(client, "headless", &path).await?;
+    gives(client, "SELECT * FROM headless", &["1|10", "3|30"]).await?;
+    refresh(client, "headless").await?;
+    gives(client, "SELECT * FROM headless", &["2024|2025"]).await
 }
 
 /// The first load stores what the first release did: no columns of directories.

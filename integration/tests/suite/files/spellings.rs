@@ -68,7 +68,7 @@ const DETECTED: &[(&str, &str, &str)] = &[
     ("sex,0,1\nf,81,233", "sex|0 BIGINT|1 BIGINT / f|81|233", "line 1 is read as the header"),
     ("shop,202412,202501\na,1,2", "shop|202412 BIGINT|202501 BIGINT / a|1|2", "line 1 is read as the header"),
     ("1,2\n1,2\n3,4", "column_1 BIGINT|column_2 BIGINT / 1|2 / 1|2 / 3|4", "line 1 is read as a row"),
-    ("1,2.5", "1|2.5", "line 1 is read as the header"),
+    ("1,2.5", "column_1 BIGINT|column_2 DOUBLE / 1|2.5", "line 1 is read as a row"),
     ("Report,,\nby me,,\na,b,c\nx,y,z\nu,v,w", "a|b|c / x|y|z / u|v|w", "skipped 2 lines"),
     ("Sales\nAll shops\n\nshop,Sales\na,1", "shop|Sales BIGINT / a|1", "skipped 3 lines"),
     ("Ann,Bonn\nBo,Rome", "Ann|Bonn / Bo|Rome", "line 1 is read as the header; if it is a row, set csv_has_header"),
@@ -78,9 +78,9 @@ const DETECTED: &[(&str, &str, &str)] = &[
     ("d\nJan-24", "d / Jan-24", "a date needs a day"),
     ("d\n２０２４年１月２日", "d / ２０２４年１月２日", "need the ASCII digits"),
     ("d\n1/13/2024 1:00 PM EDT", "d / 1/13/2024 1:00 PM EDT", "if it is a timestamp"),
-    ("k,x\na,1\nk,x\nb,2", "k|x / a|1 / k|x / b|2", "in line 3, which repeats the header"),
+    ("k,x\na,1\nk,x\nb,2", "k|x BIGINT / a|1 / b|2", "line 3 repeats the header"),
     ("k,x\na,1\n合計,1", "k|x BIGINT / a|1 / 合計|1", "in line 3, begins with `合計`"),
-    // Earlier releases load these, so their doubts are notes.
+    // These load as strings, or with all their lines, so their doubts are notes.
     ("d\n1-2-2000", "d / 1-2-2000", "'%d-%m-%Y' for 2000-02-01 or '%m-%d-%Y' for 2000-01-02"),
     ("d\n03/04/2024\nNA", "d / 03/04/2024 / NA", "day or the month first"),
     ("x\n\"1,200\"\nNA", "x / 1,200 / NA", "'.' for 1200 or ',' for 1.2"),
@@ -88,8 +88,6 @@ const DETECTED: &[(&str, &str, &str)] = &[
     ("k;x\na;  1.200", "k|x / a|  1.200", "'.' for 1.2 or ',' for 1200"),
     (",,v\na,x,p\nb,y,q", "column_1|column_2|v / a|x|p / b|y|q", "csv_skip_rows to 1 or 0"),
     (",,v\na,x,NA\nb,y,1", "column_1|column_2|v BIGINT / a|x|NULL / b|y|1", "csv_skip_rows to 1 or 0"),
-    ("Report,,\nby me,,\na,b,c\nx,y,z", "a|b|c / x|y|z", "to 2 to drop them, or to 0"),
-    ("1,draft\n2,final\n\na,b,c,d\nw,x,y,z", "a|b|c|d / w|x|y|z", "to 3 to drop them"),
 ];
 
 /// The file, part of the error or the notes, the option that it advises, and the table with that option.
@@ -121,6 +119,8 @@ const ADVISED: &[(&str, &str, (&str, &str), &str)] = &[
         "n|column_2|column_3 / A|NULL|NULL / B|x|y / C|NULL|NULL",
     ),
     ("d,n\na,5\nb,6\n\nd,n,x,y\nc,7,u,v", "to 4 to drop", ("skip_rows", "4"), "d|n BIGINT|x|y / c|7|u|v"),
+    ("Report,,\nby me,,\na,b,c\nx,y,z", "to 2 to drop them, or to 0", ("skip_rows", "2"), "a|b|c / x|y|z"),
+    ("1,draft\n2,final\n\na,b,c,d\nw,x,y,z", "to 3 to drop them", ("skip_rows", "3"), "a|b|c|d / w|x|y|z"),
     ("Sales,,\nshop,n,\na,x,", "to 1 or 0", ("skip_rows", "1"), "shop|n|column_3 / a|x|NULL"),
     ("sep=;\nSales;\nshop;n\na;x", "to 2 or 1", ("skip_rows", "2"), "shop|n / a|x"),
     (",Men,,Women\nk,a,b,c\nx,y,z,1", "to 1 or 0", ("skip_rows", "1"), "k|a|b|c BIGINT / x|y|z|1"),
@@ -222,7 +222,8 @@ fn a_second_format_of_dates_has_its_own_option() {
 
 /// The same in each way of loading.
 pub fn cases() -> Vec<Case> {
-    let everywhere = |name: &str, text: &str| case(name).csv(text).dataset().function("read_csv").copy("k TEXT, x INT");
+    let inferred = |name: &str, text: &str| case(name).csv(text).dataset().function("read_csv");
+    let everywhere = |name: &str, text: &str| inferred(name, text).copy("k TEXT, x INT");
     let spelled = "d,x\n9/30/2023,NA\n1/2/2024,\"1,200,000\"\n";
     let beside_month_first = |name: &str, text: &str| {
         case(name).file("d/a.csv", "d\n1/13/2023\n").file("d/b.csv", text).at("d/").format("csv")
@@ -271,19 +272,38 @@ pub fn cases() -> Vec<Case> {
             .csv("x,y\n1,2\n3,4\n\nk,x,y,z\nc,7,1,2\n")
             .copy("k TEXT, x INT, y INT, z INT")
             .holds(&["c|7|1|2"]),
-        everywhere("a word for NULL", "k,x\nNA,NA\nb,5\n").gives("SELECT k, coalesce(x, 0) FROM $t", &["NA|0", "b|5"]),
+        inferred("a word for NULL", "k,x\nNA,NA\nb,5\n").gives("SELECT k, coalesce(x, 0) FROM $t", &["NA|0", "b|5"]),
+        case("a word for NULL in COPY").csv("k,x\na,NA\n").copy("k TEXT, x INT").fails(&[
+            "line 2",
+            "`NA`",
+            "csv_null to 'NA'",
+        ]),
+        inferred("no header", "1,10\n2,20\n3,30").holds(&["1|10", "2|20", "3|30"]),
+        inferred("a stated header", "1,10\n2,20\n").option("csv_has_header", "true").holds(&["2|20"]),
+        case("no header in COPY").csv("1,10\n2,20\n").copy("k INT, x INT").fails(&["csv_has_header to false"]),
+        everywhere("a row of NULLs", "k,x\na,1\n,\nb,2\n").gives("SELECT count(*), count(x) FROM $t", &["3|2"]),
+        everywhere("a repeated header", "k,x\na,1\nk,x\nb,2\n").holds(&["a|1", "b|2"]),
+        everywhere("two tables", "k,x\na,1\n\nwho,age\nBo,3\n").fails(&["line 4", "csv_skip_rows to 3", "footer to 3"]),
+        everywhere("wider metadata", "site,lat,lon\nA7,1.5,2.5\nk,x\na,1\n")
+            .holds(&["a|1"])
+            .or_needs("csv_skip_rows", "2"),
+        inferred("times without seconds", "id,t\n1,09:00\n2,17:30\n").holds(&["1|09:00:00", "2|17:30:00"]),
+        case("a key for each row")
+            .file("data.json", r#"{"a":{"x":1},"b":{"x":2}}"#)
+            .option("json_path", "$.*")
+            .dataset()
+            .function("read_json")
+            .copy("key TEXT, x INT")
+            .holds(&["a|1", "b|2"]),
         case("other spellings in COPY")
-            .csv("k;x;n;d\na;1.200,50;NA;9/30/2023\nb;3;5;1/2/2024\n")
+            .csv("k;x;n;d\na;1.200,50;;9/30/2023\nb;3;5;1/2/2024\n")
             .copy("k TEXT, x DECIMAL(10,2), n INT, d DATE")
             .holds(&["a|1200.50|NULL|2023-09-30", "b|3.00|5|2024-01-02"]),
-        case("a bad value after a word for NULL in COPY")
-            .csv("id,n\n001,NA\n2,5\n3,6\n4,oops\n")
+        case("a bad value after another spelling in COPY")
+            .csv("id,n\n001,1'200\n2,5\n3,6\n4,oops\n")
             .copy("id INT, n INT")
             .fails(&["line 5", "`oops`"]),
-        case("a unit in COPY")
-            .csv("k,x,n\na,$5,1\nb,3,NA\n")
-            .copy("k TEXT, x DOUBLE, n INT")
-            .fails(&["line 2", "`$5`"]),
+        case("a unit in COPY").csv("k,x,n\na,$5,1\nb,3,2\n").copy("k TEXT, x DOUBLE, n INT").fails(&["line 2", "`$5`"]),
         case("other spellings").csv(spelled).dataset().gives("SELECT max(d), sum(x) FROM $t", &["2024-01-02|1200000"]),
         case("other spellings in columns of strings")
             .csv(spelled)

@@ -48,7 +48,8 @@ pub fn variants() -> Vec<Case> {
         variant("empty lines at the end", format!("{CLEAN}\n\r\n\n")),
         variant("an empty line between rows", CLEAN.replace("\n2,", "\n\n2,")),
         variant("a line of spaces", CLEAN.replace("\n2,", "\n   \n2,")),
-        clean_rows(case("rows of delimiters at the end").csv(format!("{CLEAN},,,\n,,,\n")).dataset()),
+        clean_rows(case("rows of delimiters at the end").csv(format!("{CLEAN},,,\n,,,\n")).dataset())
+            .option("csv_skip_footer", "2"),
         // That is how `COPY TO` writes a row of NULLs, which must come back.
         case("a row of delimiters in COPY")
             .csv(format!("{CLEAN},,,\n"))
