@@ -14,10 +14,10 @@ use futures::{
     stream::{self, BoxStream},
 };
 use http::HeaderMap;
-use tonic::{Code, Request, Status, Streaming, metadata::MetadataMap};
+use tonic::{Request, Status, Streaming, metadata::MetadataMap};
 
 use super::wire::MAX_MESSAGE;
-use crate::plan::{channels::Channels, running::name_account, session::plan_key};
+use crate::plan::{channels::Channels, running::name_account};
 
 /// Who calls whom, and for which columns.
 pub(super) struct Call {
@@ -33,24 +33,13 @@ impl Call {
         channels: Channels,
         request: StableScanRequest,
     ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
-        let table = request.table.clone();
         let mut client = StableScanClient::new(channels.for_results(&self.url)?).max_decoding_message_size(MAX_MESSAGE);
-        let replies =
-            client.scan(on_account(request)).await.map_err(|status| self.refused(&table, status))?.into_inner();
+        let replies = client
+            .scan(on_account(request))
+            .await
+            .map_err(|status| Error::of_call(&self.caller, &self.url, status))?
+            .into_inner();
         Ok(stream::try_unfold(Reading { call: self, replies, rows: 0 }, Reading::next_batch).boxed())
-    }
-
-    fn refused(&self, table: &str, status: Status) -> Error {
-        // Ancho's own errors carry their kind; this one is the server's answer to an unknown service.
-        if status.code() == Code::Unimplemented && !status.metadata().contains_key("x-ancho-code") {
-            return Error::unavailable(format!(
-                "table {table}: executor {} runs a release that cannot serve {} ({}); upgrade the executor",
-                self.url,
-                self.caller,
-                plan_key()
-            ));
-        }
-        Error::of_call(&self.caller, &self.url, status)
     }
 
     fn decode(&self, bytes: &[u8]) -> Result<RecordBatch> {
@@ -104,15 +93,7 @@ impl Reading {
 mod tests {
     use std::sync::Arc;
 
-    use ancho_core::{
-        compute::{account::Accounts, workload::Workload},
-        error::ErrorKind,
-        rpc,
-    };
-    use arrow::datatypes::Schema;
-    use datafusion_distributed::Worker;
-    use tokio::net::TcpListener;
-    use tonic::transport::server::TcpIncoming;
+    use ancho_core::compute::{account::Accounts, workload::Workload};
 
     use super::*;
 
@@ -124,17 +105,5 @@ mod tests {
         let account = task::enter(&Accounts::default().open("q", workload), at_owner).unwrap();
         assert_eq!((account.id(), account.workload()), ("q", workload));
         assert!(at_owner().is_none());
-    }
-
-    #[tokio::test]
-    async fn an_executor_without_the_service_is_unavailable_by_name() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let server = rpc::server().add_service(Worker::default().into_worker_server());
-        tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
-        let call = Call { caller: "scheduler 1".into(), url: url.clone(), schema: Arc::new(Schema::empty()) };
-        let error = call.open(Channels::default(), StableScanRequest::default()).await.err().unwrap();
-        assert_eq!(error.kind, ErrorKind::Unavailable);
-        assert!(error.message.contains(&url) && error.message.ends_with("upgrade the executor"), "{error}");
     }
 }
