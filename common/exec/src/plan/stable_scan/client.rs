@@ -91,8 +91,6 @@ impl Reading {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use ancho_core::compute::{account::Accounts, workload::Workload};
 
     use super::*;
