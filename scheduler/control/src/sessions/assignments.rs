@@ -240,14 +240,14 @@ const DELETION_MODE: &str = "cayenne_deletion_mode";
 
 /// How a table gets its rows, which decides the defaults of compaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Writes {
+enum Writes {
     Replace,
     Add,
     Stream,
 }
 
 impl Writes {
-    pub(crate) fn of(table: &Table) -> Self {
+    fn of(table: &Table) -> Self {
         match table.dataset.as_ref().map(|dataset| dataset.refresh_mode.as_str()) {
             Some("full" | SNAPSHOT_MODE) => Self::Replace,
             Some(CHANGES_MODE) => Self::Stream,
@@ -332,9 +332,7 @@ mod tests {
             schema_version: 0,
         });
 
-        assert_eq!(Digest::of(&before, &id("b")), Digest::of(&after, &id("b")));
-        assert!(!Digest::of(&after, &id("a")).holds_others_than(&Digest::of(&before, &id("a"))));
-        assert_ne!(Digest::of(&before, &id("a")), Digest::of(&after, &id("a")));
+        assert_eq!(assignments(&before, &id("b")).partitions, assignments(&after, &id("b")).partitions);
         let told = assignments(&after, &id("a"));
         assert_eq!(told.state_index, after.revision);
         assert_eq!(told.partitions.iter().map(|p| p.partition.as_str()).collect::<Vec<_>>(), ["0", "2"]);

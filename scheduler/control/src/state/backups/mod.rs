@@ -275,16 +275,16 @@ impl ClusterState {
         let NewBackup { revision, taken_ms, mut table, removed, position, .. } = new;
         let id = table.id;
         let former = self.backup(id).map(|backup| backup.partitions.clone()).unwrap_or_default();
-        for (partition, stored) in std::mem::replace(&mut table.partitions, former) {
-            if table.partitions.get(&partition).is_some_and(|recorded| is_overtaken(&stored, recorded)) {
+        for (&partition, stored) in &std::mem::replace(&mut table.partitions, former) {
+            if table.partitions.get(&partition).is_some_and(|recorded| is_overtaken(stored, recorded)) {
                 continue;
             }
             if let Some(live) = self.tables.get_mut(&id)
-                && live.partitions.get(&partition).is_some_and(|own| is_same_commit(own, &stored))
+                && live.partitions.get(&partition).is_some_and(|own| is_same_commit(own, stored))
             {
                 Arc::make_mut(live).partitions.update(partition, |own| own.journal.clone_from(&stored.journal));
             }
-            table.partitions.insert(partition, stored);
+            table.partitions.insert(partition, stored.clone());
         }
         for partition in &removed {
             table.partitions.remove(partition);
