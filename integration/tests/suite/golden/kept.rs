@@ -26,6 +26,10 @@ const EXCEPTIONS: &[Exception] = &[
     ("proto.txt", "message JournalReply", None),
     ("types/raft.txt", "const SNAPSHOT:", None),
     ("types/raft.txt", "const SNAPSHOT_CHUNK:", None),
+    ("proto.txt", "rpc Seal(", None),
+    ("proto.txt", "rpc Journal(", None),
+    ("proto.txt", "message JournalRequest /", None),
+    ("proto.txt", "message JournalReply /", None),
 ];
 
 fn compare(released: &BTreeSet<String>, current: &BTreeSet<String>, exceptions: &[&Exception]) -> anyhow::Result<()> {

@@ -173,7 +173,7 @@ impl Rounds {
             expect(&user, &format!("SELECT author FROM {schema}.tickets"), schema).await?;
         }
         // The last release made this table, and cuts fractions.
-        let keys = "SELECT string_agg(partition_key, ' ' ORDER BY rows) FROM system.partitions WHERE table_name = 'round_0.cut'";
+        let keys = "SELECT string_agg(split_part(partition_key, '=', -1), ' ' ORDER BY rows) FROM system.partitions WHERE table_name = 'round_0.cut'";
         expect(&admin, keys, "-1 1").await?;
         let rounds = self.schemas.len().to_string();
         wait_until("the change stream goes on", LIMIT, || async {
