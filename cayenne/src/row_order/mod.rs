@@ -207,18 +207,15 @@ mod tests {
 
     #[test]
     fn bad_orders_are_refused_by_column() {
-        for (sort, cluster, part) in [
-            (&["x"][..], &["y"][..], "remove one"),
-            (&["z"], &[], "'z'"),
-            (&[], &["x", "x"], "twice"),
-            (&[], &["list"], "'list'"),
-            (&["list"], &[], "'list'"),
+        for (order, part) in [
+            (RowOrder::Sorted(names(&["z"])), "'z'"),
+            (RowOrder::Clustered(names(&["x", "x"])), "twice"),
+            (RowOrder::Clustered(names(&["list"])), "'list'"),
+            (RowOrder::Sorted(names(&["list"])), "'list'"),
         ] {
-            let error = RowOrder::from_columns(&schema(), &names(sort), &names(cluster)).unwrap_err().to_string();
+            let error = order.check(&schema()).unwrap_err().to_string();
             assert!(error.contains(part), "{error}");
         }
-        let order = RowOrder::from_columns(&schema(), &[], &[]).unwrap();
-        assert!(!order.is_sorting());
     }
 
     /// A grid in the order of the curve: blocks of consecutive rows span little in both columns.
@@ -231,7 +228,7 @@ mod tests {
         let batch = RecordBatch::try_new(Arc::new(schema.clone()), vec![Arc::new(x), Arc::new(y)]).unwrap();
         let mut summary = SummaryBuilder::new(&schema);
         summary.update(&batch);
-        let order = RowOrder::from_columns(&schema, &[], &names(&["x", "y"])).unwrap();
+        let order = RowOrder::Clustered(names(&["x", "y"]));
         let ordering = order.ordering(&schema, &summary.finish(1)).unwrap().unwrap();
         assert_eq!(ordering.first().expr.to_string(), "hilbert(x, y)");
         let position = ordering.first().expr.evaluate(&batch).unwrap().into_array(batch.num_rows()).unwrap();

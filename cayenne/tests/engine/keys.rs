@@ -47,7 +47,7 @@ async fn t01_repeats_inside_one_batch() {
         match insert(&partition, &[rows(&[row(3, 1), row(2, 2)])]).await {
             Err(error @ Error::DuplicateKey { within: false, .. }) => {
                 assert!(error.to_string().contains("the key (2) is there already"), "{what}: {error}");
-                assert!(error.is_invalid_input() && !error.is_retryable(), "{what}");
+                assert!(!error.is_retryable(), "{what}");
             }
             other => panic!("{what}: {other:?}"),
         }

@@ -147,7 +147,9 @@ async fn a_copy_can_be_another_partition() {
     let partition = eventful(&home.path().join("a")).await;
     let pin = partition.pin(None).unwrap();
     let other = PartitionIdentity { table: "mirror".to_owned(), partition: "all".to_owned(), partition_id: 3 };
-    let manifest = pin.export().await.unwrap().with_identity(&other, 41);
+    let mut manifest = pin.export().await.unwrap();
+    (manifest.table, manifest.partition) = (other.table.clone(), other.partition.clone());
+    (manifest.partition_id, manifest.version) = (other.partition_id, 41);
     let options = InstallOptions { range_bytes: 1_000, in_flight: 3, ..InstallOptions::default() };
     let source = Arc::new(pin);
     let copied = Partition::install(&home.path().join("b"), &manifest, source, small_files(), &options).await.unwrap();

@@ -303,6 +303,10 @@ mod tests {
 
     use super::*;
 
+    fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind) -> Result<RecordBatch> {
+        fit_in_zone(given, wanted, kind, None)
+    }
+
     fn fitted(column: ArrayRef, wanted: &DataType, kind: StatementKind) -> Result<DataType> {
         let given = RecordBatch::try_from_iter_with_nullable([("x", column, true)]).unwrap();
         let wanted = Schema::new(vec![Field::new("$1", wanted.clone(), true)]);

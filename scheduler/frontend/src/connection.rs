@@ -1,2 +1,1 @@
 //! The connection of a request: an extension of every Flight and HTTP request.
-use ancho_core::tls::Connection;

@@ -172,19 +172,22 @@ mod tests {
                     changed: (kind == StatementKind::Update).then_some(0),
                     transaction: (kind == StatementKind::Query).then(|| "t".to_owned()),
                 };
-                let bytes = handle.encode(DEFAULT_MESSAGE_BYTES).unwrap();
-                assert_eq!(StatementHandle::decode(&bytes).unwrap(), handle);
-                assert!(StatementHandle::decode(&bytes[1..]).is_err());
+                let bytes = handle.encode_for("", DEFAULT_MESSAGE_BYTES).unwrap();
+                assert_eq!(StatementHandle::decode_for("", &bytes).unwrap(), handle);
+                assert!(StatementHandle::decode_for("", &bytes[1..]).is_err());
             }
         }
         for garbage in [&b""[..], b"garbage", MAGIC, b"ancho/statement/1\0\xff\xff"] {
-            let read = StatementHandle::decode(garbage);
+            let read = StatementHandle::decode_for("", garbage);
             assert!(garbage == MAGIC || read.is_err_and(|e| e.kind == ErrorKind::NotFound));
         }
         let large = StatementHandle::plain("x".repeat(DEFAULT_MESSAGE_BYTES), StatementKind::Query);
-        let refused = large.encode(DEFAULT_MESSAGE_BYTES).unwrap_err();
+        let refused = large.encode_for("", DEFAULT_MESSAGE_BYTES).unwrap_err();
         assert_eq!(refused.kind, ErrorKind::Exhausted);
         assert!(refused.message.contains(MESSAGE_BYTES_HEADER), "{refused}");
-        assert_eq!(StatementHandle::decode(&large.encode(2 * DEFAULT_MESSAGE_BYTES).unwrap()).unwrap(), large);
+        assert_eq!(
+            StatementHandle::decode_for("", &large.encode_for("", 2 * DEFAULT_MESSAGE_BYTES).unwrap()).unwrap(),
+            large
+        );
     }
 }

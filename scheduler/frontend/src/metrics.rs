@@ -18,8 +18,6 @@ use metrics::{
     Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
 
-use ancho_core::recorder::UPKEEP_INTERVAL;
-
 /// Starts the recorder of this process, which all its nodes share, and describes what is counted here. It gives no
 /// handle, so that the series of dropped tables can be removed.
 pub(crate) fn start_recorder() -> Result<()> {

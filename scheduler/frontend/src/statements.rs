@@ -184,20 +184,12 @@ impl Statements {
     /// # Errors
     /// The batch has another number of columns than the statement has parameters, or a value does not fit the column
     /// that an update puts it in.
-    pub fn bind(handle: StatementHandle, parameters: &RecordBatch) -> Result<StatementHandle> {
-        Self::bind_in_zone(handle, parameters, None)
-    }
-
-    /// As [`Statements::bind`], in the time zone of the session.
-    pub(crate) fn bind_in_session(&self, handle: StatementHandle, parameters: &RecordBatch) -> Result<StatementHandle> {
-        Self::bind_in_zone(handle, parameters, self.context.settings.time_zone.as_deref())
-    }
-
-    fn bind_in_zone(
+    pub(crate) fn bind_in_session(
+        &self,
         mut handle: StatementHandle,
         parameters: &RecordBatch,
-        zone: Option<&str>,
     ) -> Result<StatementHandle> {
+        let zone = self.context.settings.time_zone.as_deref();
         if parameters.num_columns() > 0 {
             let parameters = named::in_order(parameters, &handle.wanted)?;
             handle.parameters = Some(fit_in_zone(&parameters, &handle.wanted, handle.kind, zone)?);

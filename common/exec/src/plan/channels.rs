@@ -28,12 +28,6 @@ use super::{
     undelivered::UndeliveredPlans,
 };
 
-use ancho_core::rpc::CONNECTION_WINDOW;
-use ancho_core::rpc::KEEP_ALIVE_INTERVAL;
-use ancho_core::rpc::KEEP_ALIVE_TIMEOUT;
-use ancho_core::rpc::MAX_FRAME;
-use ancho_core::rpc::MAX_HEADER_LIST;
-use ancho_core::rpc::STREAM_WINDOW;
 use ancho_core::rpc::endpoint;
 
 /// Connections to each address for tasks.

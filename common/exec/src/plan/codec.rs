@@ -22,7 +22,7 @@ use datafusion_proto::{
         DefaultPhysicalExtensionCodec, PhysicalExtensionCodec, PhysicalPlanDecodeContext,
         PhysicalProtoConverterExtension,
     },
-    protobuf::{PhysicalExprNode, PhysicalPlanNode},
+    protobuf::PhysicalExprNode,
 };
 use prost::Message;
 
@@ -30,7 +30,6 @@ use super::{
     aggregate_scan::AggregateScan,
     change_scan::ChangeScan,
     changes::{KeyRule, WriteForm},
-    csv::WholeCsvSource,
     exchange::{ReceiveExec, SendExec, only_input},
     file_scan::FileScanExec,
     file_write::FileWriteExec,
@@ -52,8 +51,6 @@ const SCAN: u8 = 1;
 const WRITE: u8 = 2;
 const TURNS: u8 = 3;
 const SLICES: u8 = 4;
-const CSV: u8 = 5;
-const CSV_QUOTED_IS_NULL: u8 = 6;
 const SNAPSHOT: u8 = 7;
 const ORDER_BARRIER: u8 = 8;
 const FULL_BARRIER: u8 = 9;
@@ -73,13 +70,11 @@ const RECEIVE: u8 = 31;
 
 /// What the first byte of a node says.
 #[cfg(test)]
-pub(super) const TAGS: [(&str, u8); 23] = [
+pub(super) const TAGS: [(&str, u8); 21] = [
     ("scan", SCAN),
     ("write", WRITE),
     ("turns", TURNS),
     ("slices", SLICES),
-    ("csv", CSV),
-    ("csv, quoted is null", CSV_QUOTED_IS_NULL),
     ("snapshot", SNAPSHOT),
     ("order barrier", ORDER_BARRIER),
     ("full barrier", FULL_BARRIER),
@@ -343,18 +338,6 @@ fn decode_join_keys(bytes: &[u8], inputs: &[Arc<dyn ExecutionPlan>]) -> Result<A
     Ok(Arc::new(JoinKeysExec::new(only_input(inputs)?).with_indexes(indexes)))
 }
 
-fn decode_csv(
-    bytes: &[u8],
-    quoted_is_null: bool,
-    context: &TaskContext,
-    converter: &dyn PhysicalProtoConverterExtension,
-) -> Result<Arc<dyn ExecutionPlan>> {
-    let node = PhysicalPlanNode::decode(bytes).map_err(malformed)?;
-    let codec = DefaultPhysicalExtensionCodec {};
-    let plain = converter.proto_to_execution_plan(&node, &PhysicalPlanDecodeContext::new(context, &codec))?;
-    WholeCsvSource::restored(plain.as_ref(), quoted_is_null)
-}
-
 impl PhysicalExtensionCodec for AnchoCodec {
     fn try_decode(
         &self,
@@ -390,8 +373,6 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&RECEIVE, rest)) => Ok(Arc::new(ReceiveExec::decode(rest, inputs, context, converter)?)),
             Some((&POLLED, _)) => Ok(Arc::new(PacedExec::new(only_input(inputs)?, Pace::Polled))),
             Some((&SLICES, _)) => Ok(Arc::new(PacedExec::new(only_input(inputs)?, Pace::Slices))),
-            Some((&CSV, rest)) => decode_csv(rest, false, context, converter),
-            Some((&CSV_QUOTED_IS_NULL, rest)) => decode_csv(rest, true, context, converter),
             _ => Err(Error::internal("an unknown plan node arrived; are all processes of one release?").into()),
         }
     }
@@ -446,10 +427,6 @@ impl PhysicalExtensionCodec for AnchoCodec {
                 Hides::Order => (ORDER_BARRIER, Vec::new()),
                 Hides::OrderAndPartitioning => (FULL_BARRIER, Vec::new()),
             }
-        } else if let Some((scan, source)) = WholeCsvSource::of(node.as_ref()) {
-            let tag = if source.quoted_is_null() { CSV_QUOTED_IS_NULL } else { CSV };
-            let plain = WholeCsvSource::plain(scan, source);
-            (tag, converter.execution_plan_to_proto(&plain, &DefaultPhysicalExtensionCodec {})?.encode_to_vec())
         } else {
             // The list of codecs is tried in order; this one knows only its own nodes.
             return Err(DataFusionError::NotImplemented(format!("{} cannot be sent to another process", node.name())));

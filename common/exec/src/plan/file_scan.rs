@@ -10,7 +10,7 @@ use ancho_core::{
     schema,
 };
 use ancho_files::scan::divide;
-use ancho_files::scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile, directory_value, file_rows};
+use ancho_files::scan::{ColumnMapping, FileOrigin, ScanFile, file_rows};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{Statistics, stats::Precision},

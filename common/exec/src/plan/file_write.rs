@@ -12,7 +12,7 @@ use ancho_core::{
     source::{ReadOptions, SourceSpec},
 };
 use ancho_files::write::suffix;
-use ancho_files::write::{Framing, HiveLayout, Style, write_file};
+use ancho_files::write::{Framing, Style, write_file};
 use arrow::{
     array::{ArrayRef, AsArray, RecordBatch, StringArray, UInt64Array},
     datatypes::{DataType, Field, Schema, SchemaRef, UInt64Type},

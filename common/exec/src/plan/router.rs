@@ -682,8 +682,7 @@ mod tests {
         let rows = |batch: &RecordBatch| batch.column(2).as_primitive::<UInt64Type>().values().to_vec();
         let found: Vec<_> = parts.iter().map(|(id, batch)| (id.0, rows(batch))).collect();
         assert_eq!(found, [(3, vec![0, 1]), (7, vec![0, 5, 2])]);
-        let inside = row_ids::in_partition(&parts[0].1).unwrap();
-        assert_eq!(inside.schema().fields().len(), 2);
+        let inside = parts[0].1.project(&[1, 2]).unwrap();
         assert!(by_partition(&inside).is_err());
     }
 }

@@ -8,7 +8,6 @@ use std::{
 };
 
 #[doc(inline)]
-use ancho_core::calendar::written_intervals::interval_with_time;
 use ancho_core::{
     calendar::{
         written_dates::{self, padded},
@@ -163,7 +162,6 @@ fn normalize_operand(expr: &mut Expr, schema: &DFSchema) -> Option<()> {
 
 #[cfg(test)]
 mod tests {
-    use ancho_core::calendar::written_intervals::interval_with_time;
 
     use crate::workarounds::canary::{Fails, Rows, still_wrong};
 

@@ -1,18 +1,10 @@
 //! Tells which written expressions can be copied.
 use std::ops::ControlFlow;
 
-use ancho_core::{
-    dialect::folded,
-    walk::{Walk, walk_expressions},
-};
+use ancho_core::{dialect::folded, walk::Walk};
 use datafusion::logical_expr::sqlparser::ast::{Expr, Function, TableFactor, Visitor};
 
 const VOLATILE: [&str; 7] = ["random", "rand", "uuid", "gen_random_uuid", "uuidv4", "uuidv7", "nextval"];
-
-pub(crate) fn contains(node: &impl Walk, wanted: impl Fn(&Expr) -> bool) -> bool {
-    walk_expressions(node, |part| if wanted(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-        .is_break()
-}
 
 pub(crate) fn function_name(call: &Function) -> String {
     call.name.0.last().and_then(|name| name.as_ident()).map(folded).unwrap_or_default()

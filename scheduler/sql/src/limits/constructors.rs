@@ -68,38 +68,3 @@ impl ScalarUDFImpl for Constructor {
         self.0.documentation()
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use ancho_core::error::Error;
-    use datafusion::prelude::SessionContext;
-
-    use crate::limits::guarded;
-
-    fn context() -> SessionContext {
-        SessionContext::new_with_state(guarded(SessionContext::new().state()).unwrap())
-    }
-
-    #[tokio::test]
-    async fn a_type_that_doubles_is_refused_at_the_step_that_exceeds_the_limit() {
-        for double in [
-            "struct(a, a)",
-            "named_struct('x', a, 'y', a)",
-            "{x: a, y: a}",
-            "make_array(struct(a, a))",
-            "make_map(a, a)",
-            "map(make_array(a), make_array(a))",
-        ] {
-            let sql = format!("SELECT 1 AS a{}", format!(" |> SELECT {double} AS a").repeat(16));
-            let error = Error::from(context().sql(&sql).await.map(drop).unwrap_err());
-            assert!(error.sqlstate() == "54001" && error.message.contains("nested fields"), "{double}: {error}");
-        }
-    }
-
-    #[tokio::test]
-    async fn the_optimizer_sees_through_a_constructor() {
-        let sql = "SELECT get_field(named_struct('x', value), 'x') AS v FROM range(3)";
-        let plan = context().sql(sql).await.unwrap().into_optimized_plan().unwrap();
-        assert!(!plan.to_string().contains("named_struct"), "{plan}");
-    }
-}

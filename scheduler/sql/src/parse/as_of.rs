@@ -148,6 +148,11 @@ pub const FUNCTIONS: [&str; 3] = [AT_VERSION, AT_TIME, AT_SNAPSHOT];
 mod tests {
     use super::*;
 
+    fn rewritten(sql: &str) -> Result<String> {
+        let text: String = written(sql)?.into_iter().map(|(_, text)| text).collect();
+        Ok(if text.is_empty() { sql.to_owned() } else { text })
+    }
+
     #[test]
     fn clauses_become_calls_and_everything_else_stays() {
         for (sql, expected) in [

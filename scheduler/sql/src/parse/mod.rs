@@ -21,7 +21,6 @@ mod subscript_targets;
 mod tests;
 pub(crate) mod whole_rows;
 
-use ancho_core::sql_text::after_word;
 use ancho_core::{
     dialect::tokens,
     error::{Error, Result},
@@ -64,7 +63,7 @@ pub fn parse_query(sql: &str) -> Result<Box<ast::Query>> {
 /// # Errors
 /// Those of `parse`; a limit was reached.
 pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<T>) -> Result<T> {
-    limits::with_dialect(sql.len(), |dialect| parse(&mut parser_of(dialect, tokens(dialect, sql)?)?))
+    ancho_core::dialect::with_dialect(sql.len(), |dialect| parse(&mut parser_of(dialect, tokens(dialect, sql)?)?))
 }
 
 /// As [`parse_with`], for a text that is not the client's statement, so that no error may point into it.
@@ -72,7 +71,7 @@ pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<
 /// # Errors
 /// Those of `parse`; a limit was reached.
 pub fn parse_unlocated<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<T>) -> Result<T> {
-    limits::with_dialect(sql.len(), |dialect| {
+    ancho_core::dialect::with_dialect(sql.len(), |dialect| {
         let mut tokens = tokens(dialect, sql).and_then(rewritten).map_err(|error| error.at_position(None))?;
         tokens.iter_mut().for_each(|token| token.span = Span::empty());
         parse(&mut parser_over(dialect, tokens)?)

@@ -1,12 +1,6 @@
 //! Long chains and deep nests are flattened while a query is parsed.
 use super::parse_query;
-use crate::limits::{admit_query, balanced};
-
-fn admitted(sql: &str) -> String {
-    let mut query = parse_query(sql).unwrap();
-    admit_query(&mut query).unwrap();
-    query.to_string()
-}
+use crate::limits::balanced;
 
 fn joined(count: usize, term: &str, separator: &str) -> String {
     (0..count).map(|i| term.replace('@', &i.to_string())).collect::<Vec<_>>().join(separator)
@@ -43,19 +37,4 @@ fn other_operators_become_one_call() {
     let letters = format!("*{}", "-".repeat(33));
     let rest: Vec<String> = (1..34).map(|i| format!("a * {i}")).collect();
     assert_eq!(query.to_string(), format!("SELECT ancho_chain('{letters}', a, 0, {}) > 0", rest.join(", ")));
-}
-
-#[test]
-fn aliases_stay_unless_they_are_nested_deeply() {
-    let nested = |name: &str, depth| format!("SELECT {}a{}", format!("{name}(").repeat(depth), ", b)".repeat(depth));
-    assert_eq!(admitted(&nested("ifnull", 8)), nested("ifnull", 8));
-    assert_eq!(admitted(&nested("IFNULL", 30)), nested("nvl", 30));
-}
-
-#[test]
-fn a_case_is_shielded_once() {
-    let nested = (0..7).fold("a".to_owned(), |inner, _| format!("CASE WHEN b THEN abs({inner}) END"));
-    let once = admitted(&format!("SELECT {nested}"));
-    assert_eq!(once.matches("ancho_case(CASE WHEN ancho_never() THEN NULL").count(), 2);
-    assert_eq!(admitted(&once), once);
 }

@@ -31,7 +31,6 @@ pub mod zones;
 use std::sync::Arc;
 
 use ancho_core::calendar::truncation;
-use ancho_core::calendar::written_intervals;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, planner::ExprPlanner};
 
 use super::similar_to;
