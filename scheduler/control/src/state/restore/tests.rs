@@ -166,7 +166,7 @@ fn no_id_is_given_out_while_a_restore_is_awaited() {
     let mut old = cluster("one", &["a", "b"]);
     let table = old.create(new_table("t", 1, &["b"]));
     let check = |cluster: &Cluster, command: Command| {
-        cluster.0.check_new_ids(&Request { id: RequestId::new(), now_ms: LATER_MS, command }.into())
+        cluster.0.check_new_ids(&Request { id: RequestId::new(), now_ms: LATER_MS, command })
     };
     let create = || Command::CreateTable(Box::new(new_table("u", 1, &["b"])));
     let ensure =
