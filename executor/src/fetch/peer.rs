@@ -22,7 +22,7 @@ use bytes::Bytes;
 use cayenne::{FileSource, ManifestFile, ManifestRun, PartitionManifest, transfer::RemoteSource};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
-use tonic::transport::Channel;
+use tonic::{Code, transport::Channel};
 
 use super::Hot;
 use super::copies::CopyWanted;
