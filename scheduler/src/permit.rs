@@ -27,7 +27,6 @@ pub(crate) fn login_access(principal: &Principal, state: &ClusterState) -> Resul
     match principal {
         Principal::User(user) => state.access(user),
         Principal::Local | Principal::Anonymous => Ok(Access::unrestricted()),
-        other => Err(Error::permission_denied(format!("{} has no privileges", other.name()))),
     }
 }
 

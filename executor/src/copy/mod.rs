@@ -13,4 +13,4 @@
 pub(crate) mod service;
 
 pub use self::service::TransferService;
-pub use crate::fetch::{Copies, CopyReport, CopyWanted, copies};
+pub use crate::fetch::{Copies, CopyReport, CopyWanted};

@@ -23,7 +23,8 @@ fn of_keys(named: &RecordBatch, keys: &[i64]) -> RecordBatch {
     let column = named.column_by_name("k").unwrap().as_primitive::<Int64Type>();
     let wanted: Vec<u32> = (0..).zip(column.values()).filter(|(_, k)| keys.contains(k)).map(|(row, _)| row).collect();
     let rows = take_record_batch(named, &UInt32Array::from(wanted)).unwrap();
-    row_ids::in_partition(&rows).unwrap()
+    rows.project(&[row_ids::FILE_COLUMN, row_ids::ROW_COLUMN].map(|name| rows.schema().index_of(name).unwrap()))
+        .unwrap()
 }
 
 async fn stage(node: &Node, write: WriteId, added: &RecordBatch, deleted: &RecordBatch) -> Result<(u64, u64), Error> {

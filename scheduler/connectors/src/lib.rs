@@ -8,7 +8,6 @@ mod lifetime;
 pub mod remote;
 
 use ancho_core::source::SourceSpec;
-use ancho_files::Columns;
 
 pub use self::connector::Connector;
 

@@ -293,7 +293,7 @@ fn released(work: BoxFuture<'static, Result<Outcome>>) -> BoxFuture<'static, Res
 }
 
 /// The stream, drawn by a task of the compute runtime.
-pub(crate) fn drawn(compute: &Compute, mut rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
+fn drawn(compute: &Compute, mut rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
     let mut drawn = RecordBatchReceiverStreamBuilder::new(rows.schema(), AHEAD);
     let ahead = drawn.tx();
     let draw = async move {

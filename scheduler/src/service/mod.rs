@@ -33,7 +33,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tracing::Instrument;
 
-pub(crate) use self::{execute::drawn, run::describe_metrics};
+pub(crate) use self::run::describe_metrics;
 use crate::{
     admin::status,
     admission::{Admission, AdmissionOptions},

@@ -39,4 +39,4 @@ mod verify;
 pub(crate) mod warnings;
 mod withheld;
 
-pub use self::publisher::{Made, Publisher};
+pub use self::publisher::Publisher;

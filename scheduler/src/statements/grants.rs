@@ -605,7 +605,8 @@ mod tests {
                 if_not_exists: false,
             }));
         }
-        GrantStatement::parse(sql).unwrap()?.changes(&RequestContext::default(), &cluster.0)
+        let crate::Statement::Grant(statement) = crate::Statement::parse(sql)? else { panic!("{sql}") };
+        statement.changes(&RequestContext::default(), &cluster.0)
     }
 
     #[test]
@@ -652,7 +653,7 @@ mod tests {
             let message = commands(sql).unwrap_err().message;
             assert!(message.contains(cause), "{sql}: {message}");
         }
-        assert!(GrantStatement::parse("granted").is_none() && Verb::of("SHOW TABLES") == Verb::Show);
+        assert!(Verb::of("granted") != Verb::Grant && Verb::of("SHOW TABLES") == Verb::Show);
         assert!(show_grants(&Text::new("show grants for \"o'x\"")).unwrap().contains("grantee = 'o''x'"));
     }
 }

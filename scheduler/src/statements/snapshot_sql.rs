@@ -131,7 +131,12 @@ pub(super) fn id(parser: &mut Parser<'_>) -> Result<Uuid, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::statement::Statement, *};
+
+    fn parsed(sql: &str) -> Result<SnapshotStatement> {
+        let Statement::Snapshot(statement) = Statement::parse(sql)? else { panic!("{sql}") };
+        Ok(statement)
+    }
 
     #[test]
     fn statements_say_what_and_of_which_table() {
@@ -142,12 +147,11 @@ mod tests {
             (format!("PIN  SNAPSHOT '{id}'\n OF \"A\".t ;"), Ask::Pin(uuid), "\"A\".t"),
             (" unpin snapshot of public.t".to_owned(), Ask::Unpin, "public.t"),
         ] {
-            let parsed = SnapshotStatement::parse(&sql).unwrap().unwrap();
-            let Kind::Snapshot(asked, name) = parsed.0 else { panic!("{sql}") };
+            let Kind::Snapshot(asked, name) = parsed(&sql).unwrap().0 else { panic!("{sql}") };
             assert_eq!((asked, name.to_string().as_str()), (ask, table), "{sql}");
         }
-        let restore = SnapshotStatement::parse(&format!("Restore Table t From Snapshot '{id}';"));
-        assert_eq!(restore.unwrap().unwrap().name(), "RESTORE TABLE");
+        let restore = parsed(&format!("Restore Table t From Snapshot '{id}';"));
+        assert_eq!(restore.unwrap().name(), "RESTORE TABLE");
         for (sql, what) in [
             ("CREATE SNAPSHOT t", "OF is missing before t"),
             ("CREATE SNAPSHOT OF t, u", "is too much"),
@@ -157,9 +161,9 @@ mod tests {
             ("RESTORE TABLE t", "FROM is missing"),
             ("RESTORE TABLE t FROM 'x'", "SNAPSHOT is missing"),
         ] {
-            let error = SnapshotStatement::parse(sql).unwrap().unwrap_err();
+            let error = parsed(sql).unwrap_err();
             assert!(error.message.starts_with("write ") && error.message.contains(what), "{sql}: {error}");
         }
-        assert!(SnapshotStatement::parse("CREATE TABLE snapshot (a INT)").is_none());
+        assert!(matches!(Statement::parse("CREATE TABLE snapshot (a INT)"), Ok(Statement::CreateTable(_))));
     }
 }

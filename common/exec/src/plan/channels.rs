@@ -142,7 +142,11 @@ mod tests {
         }
         let mut accepted = Vec::new();
         while accepted.len() < 3 {
-            accepted.push(timeout(KEEP_ALIVE_INTERVAL, listener.accept()).await.expect("a connection is missing"));
+            accepted.push(
+                timeout(ancho_core::rpc::KEEP_ALIVE_INTERVAL, listener.accept())
+                    .await
+                    .expect("a connection is missing"),
+            );
         }
         assert_eq!(pool.0.lock()[&url].len(), 3);
     }

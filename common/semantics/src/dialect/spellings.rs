@@ -162,6 +162,7 @@ fn normalize_operand(expr: &mut Expr, schema: &DFSchema) -> Option<()> {
 
 #[cfg(test)]
 mod tests {
+    use ancho_core::calendar::written_intervals::interval_with_time;
 
     use crate::workarounds::canary::{Fails, Rows, still_wrong};
 

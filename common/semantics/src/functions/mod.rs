@@ -26,7 +26,7 @@ pub mod enums;
 mod epochs;
 pub mod excluding;
 mod foreign_formats;
-pub(crate) mod identity_value;
+pub mod identity_value;
 pub mod json;
 pub mod like;
 mod lists;

@@ -38,7 +38,9 @@ fn every_format_is_compared_as_a_time() {
     ];
     for (values, format, expected) in cases {
         let rows = rows(values);
-        let filter = time_at_or_after(&rows.schema(), "t", Some(format), at("1970-01-02T01:00:00.5Z")).unwrap();
+        let time = TimeColumn::of(&rows.schema(), "time_column", "t", Some(format)).unwrap().with_instants().unwrap();
+        let from = at("1970-01-02T01:00:00.5Z").into();
+        let filter = time.text_bound(from).into_iter().fold(time.at_or_after(from), |filter, bound| bound.and(filter));
         assert_eq!(kept(filter, &rows).unwrap(), expected, "{format:?}");
     }
 }

@@ -10,7 +10,6 @@ use datafusion::{error::Result, execution::SessionState, physical_plan::Executio
 use super::hints::is_enabled;
 use crate::distribute::{guard, topology::Topology};
 
-pub(crate) const NAME: &str = "ancho_join_filters";
 /// The switch for looking a join's keys up in primary keys and secondary indexes.
 pub const INDEX_JOINS: &str = "ancho_index_joins";
 /// A smaller table is scanned in about the time that a look-up takes, unless an index was declared for it.

@@ -41,8 +41,6 @@ use datafusion::{
 };
 use tokio_util::sync::CancellationToken;
 
-use ancho_core::dialect::with_dialect;
-
 pub use self::partitioning::admit_partitioning;
 pub(crate) use self::{flatten::balanced, measure::NESTED_CASES};
 

@@ -152,6 +152,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::statements::statement::Statement;
 
     #[test]
     fn statements_are_parsed() {
@@ -182,10 +183,10 @@ mod tests {
             ("CREATE API KEY etl VALID UNTIL '1970-01-02'", key(None, Expiry::At(86_400_000))),
             ("DROP API KEY etl", UserStatement::DropKey { name: "etl".into(), if_exists: false }),
         ] {
-            assert_eq!(UserStatement::parse(sql), Some(Ok(expected)), "{sql}");
+            assert!(matches!(Statement::parse(sql), Ok(Statement::User(parsed)) if parsed == expected), "{sql}");
         }
         for other in ["", "CREATE TABLE user (a int)", "DROP USERS", "EXPLAIN SELECT 1", "-- CREATE USER a", "é€"] {
-            assert_eq!(UserStatement::parse(other), None, "{other}");
+            assert!(!matches!(Statement::parse(other), Ok(Statement::User(_))), "{other}");
         }
     }
 
@@ -202,7 +203,7 @@ mod tests {
             "EXPLAIN ANALYZE CREATE USER ann PASSWORD 'hunter2'",
             "CREATE API KEY k EXPIRES IN 'hunter2'",
         ] {
-            let error = UserStatement::parse(sql).unwrap().unwrap_err();
+            let error = Statement::parse(sql).unwrap_err();
             assert!(!error.to_string().contains("hunter2"), "{error}");
         }
     }

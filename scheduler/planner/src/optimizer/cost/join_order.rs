@@ -13,7 +13,6 @@ use datafusion::{
 };
 
 use super::{
-    Rule,
     buckets::bucket_count,
     enumerate::{Tree, cheapest},
     graph::{Graph, Key, Member, Set, contains},
@@ -42,14 +41,9 @@ pub struct JoinOrder {
 impl JoinOrder {
     /// Its name in `disable_rules`.
     pub const NAME: &'static str = "ancho_join_order";
-}
 
-impl Rule for JoinOrder {
-    fn name(&self) -> &'static str {
-        Self::NAME
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
+    /// The plan with its joins in the cheapest order, and the same output columns.
+    pub(crate) fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
         plan.transform_down(|node| {
             // A projection on top tells which columns are worth carrying.
             if matches!(node, LogicalPlan::Join(_) | LogicalPlan::Projection(_)) {
@@ -65,9 +59,7 @@ impl Rule for JoinOrder {
         })
         .data()
     }
-}
 
-impl JoinOrder {
     fn reorder(&self, plan: &LogicalPlan, region: &Region<'_>, estimator: &Estimator) -> Result<Option<LogicalPlan>> {
         if !(3..=MAX_RELATIONS).contains(&region.relation_count())
             || region.keys.len() + region.filters.len() > MAX_CONDITIONS

@@ -13,21 +13,3 @@ pub(crate) mod join_plan;
 mod key_ranges;
 mod region;
 pub mod size;
-
-use std::fmt::Debug;
-
-use datafusion::{error::Result, logical_expr::LogicalPlan};
-
-use crate::statistics::Estimator;
-
-/// A rewrite of a whole plan that keeps its output columns: names, qualifiers, types and order.
-pub trait Rule: Debug + Send + Sync {
-    /// The name that `disable_rules` knows it by.
-    fn name(&self) -> &'static str;
-
-    /// The plan, rewritten where that is safe and estimated to be cheaper.
-    ///
-    /// # Errors
-    /// Only what building a plan can raise.
-    fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan>;
-}

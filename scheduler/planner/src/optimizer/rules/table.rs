@@ -34,7 +34,7 @@ use crate::{
     optimizer::{
         asof_joins,
         colocate::ColocateBuckets,
-        cost::{Rule as _, join_order::JoinOrder},
+        cost::join_order::JoinOrder,
         distinct, exchanges,
         infinite_columns::may_be_infinite,
         join_distribution::SpreadJoins,
