@@ -133,7 +133,8 @@ pub async fn run(command: PartitionCommand) -> anyhow::Result<()> {
 async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
     let mut connection = args.target.connect().await?;
     let body = serde_json::json!({
-        "partition": args.partition, "accept_loss": args.accept_loss, "empty": args.empty, "whole_table": args.whole_table,
+        "partition": args.partition, "accept_loss": args.accept_loss, "empty": args.empty,
+        "whole_table": args.whole_table,
     });
     let Recovered { table, rows, snapshot_id, restored_rows } =
         connection.ask("ancho.recover", body.to_string()).await?;
