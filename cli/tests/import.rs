@@ -104,6 +104,12 @@ fn creates_appends_and_replaces(cluster: &Cluster) {
     cluster.good(&["import", "empty.csv"]);
     assert_eq!(cluster.rows("SELECT count(b) FROM empty"), "0\n");
 
+    cluster.write("numbered.csv", "1,10\n2,20\n,\n");
+    cluster.good(&["import", "numbered.csv"]);
+    assert_eq!(cluster.rows("SELECT count(*), sum(column_2) FROM numbered"), "3,30\n");
+    cluster.good(&["import", "numbered.csv", "--replace", "--header", "--skip-footer", "1"]);
+    assert_eq!(cluster.rows("SELECT count(*), sum(\"10\") FROM numbered"), "1,20\n");
+
     let name = "x\"; DROP TABLE empty; --";
     cluster.good(&["import", "other.jsonl", "--table", name]);
     cluster.good(&["import", "other.jsonl", "--table", name]);

@@ -257,7 +257,7 @@ fn a_spoiled_file_is_named_and_keeps_no_other_dataset_from_being_loaded() {
             ("late", &[("good.csv", "a\n1\n"), ("spoiled.csv", &late)], "line 3002"),
             ("ragged", &[("good.csv", "a,b\n1,2\n"), ("spoiled.csv", "a,b\n1,2\n1,2,3\n")], "at line 3"),
             ("open", &[("good.csv", "a,b\n1,x\n"), ("spoiled.csv", "a,b\n1,\"abc\n2,x\n")], "line 2"),
-            ("headless", &[("spoiled.csv", "7,7\n1,2\n")], "csv_has_header"),
+            ("headless", &[("good.csv", "a,b\n1,2\n"), ("spoiled.csv", "7,7\n1,2\n")], "csv_has_header"),
             ("packed", &[("spoiled.csv.gz", "a\n1\n")], "gzip"),
             ("panics", &[("spoiled.parquet", "PAR1xxxxxxxxPAR1")], "Parquet"),
             ("empty", &[("spoiled.parquet", "")], "Parquet"),

@@ -127,3 +127,31 @@ fn failed(spec: &DatasetSpec, error: &Error) -> Value {
         "error": error.kind,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use ancho_control::state::Request;
+    use ancho_core::ids::RequestId;
+
+    use super::*;
+
+    /// The definition of a new dataset at a cluster version.
+    fn stored(to: ClusterVersion, file: &str, params: &str) -> Result<String> {
+        let (mut state, command) = (ClusterState::default(), Command::RaiseClusterVersion { to });
+        state.apply(Request { id: RequestId::new(), now_ms: 0, command }).outcome.unwrap();
+        let yaml = format!("datasets: [{{name: T, from: 'file:///{file}', params: {{{params}}}}}]");
+        let ClusterSpec { mut datasets, stated_headers, .. } = ClusterSpec::parse(&yaml).unwrap();
+        settle_files(&state, stated_headers.contains(&datasets[0].name), &mut datasets[0])?;
+        Ok(datasets[0].definition())
+    }
+
+    #[test]
+    fn version_4_stores_neither_a_detected_header_nor_the_members_of_an_object() {
+        let (v4, v5) = (ClusterVersion::V4, ClusterVersion::V5);
+        let csv = |version, params| stored(version, "a.csv", params).unwrap();
+        assert_eq!(csv(v4, ""), csv(v5, "csv_has_header: true"));
+        assert_eq!(csv(v5, ""), csv(v4, "csv_has_header: auto"));
+        assert!(stored(v4, "a.json", "json_path: '*'").unwrap_err().message.contains("json_path"));
+        assert!(stored(v5, "a.json", "json_path: '*'").unwrap().contains(r#"["","json_path=$.*"]"#));
+    }
+}
