@@ -278,7 +278,7 @@ impl Publisher {
         };
         let new = Head::new(&table.name.to_string(), &cluster_id);
         let publish = |head: &mut Head| Ok(head.advance(&entry, policy, &needed).into());
-        let head = change_summarized(store, (folder, lease.epoch(), &new), is_v4, publish).await?;
+        let head = change_summarized(store, (folder, lease.epoch(), &new), true, publish).await?;
         if let Some(pinned) = head.pinned {
             tracing::warn!(
                 table = %table.name, snapshot = %snapshot_id, %pinned,
