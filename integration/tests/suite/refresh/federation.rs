@@ -45,7 +45,13 @@ fn queries_read_files_without_acceleration_and_on_zero_results() {
         for sql in ["INSERT INTO direct (id) VALUES (9)", "DELETE FROM direct", "ALTER TABLE direct ADD COLUMN x INT"] {
             check_fails(&client, sql, "stores no rows").await?;
         }
-        for sql in ["OPTIMIZE TABLE direct", "CREATE SNAPSHOT OF direct"] {
+        for sql in [
+            "OPTIMIZE TABLE direct",
+            "CREATE SNAPSHOT OF direct",
+            "SELECT count(*) FROM direct FOR VERSION AS OF 0",
+            "SELECT * FROM direct FOR TIMESTAMP AS OF now()",
+            "RESTORE TABLE direct TO VERSION 0 AS copied",
+        ] {
             check_fails(&client, sql, "stores no rows").await?;
         }
 

@@ -30,6 +30,7 @@ use datafusion::{
 };
 
 use super::{
+    federation::check_stores_rows,
     guard::Guard,
     past::{Lookup, Past, PastTables, precedes_primary},
     published::PublishedTable,
@@ -246,6 +247,13 @@ fn predecessor<'a>(state: &'a ClusterState, name: &TableName, at_ms: u64) -> Opt
 }
 
 fn at_point(session: &dyn Session, topology: &Topology, table: &Arc<Table>, point: Point) -> Result<Past> {
+    if check_stores_rows(table).is_err() {
+        return Err(Error::unsupported(format!(
+            "dataset {} stores no rows, so it has no versions, and those of its source cannot be chosen; accelerate it to \
+             keep versions from then on",
+            table.name
+        )));
+    }
     let table = &topology.state.as_stored(table);
     if table.partitions.keys().any(|partition| topology.staged.contains_key(partition)) {
         return Err(Error::unsupported(format!(
