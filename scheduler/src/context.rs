@@ -539,7 +539,7 @@ impl StatementContext {
             self.sessions.open_on(state, options, staged, self.workload(), self.compute_group())?;
         session.config_mut().set_extension(files);
         session.config_mut().set_extension(Arc::new(self.dialect()));
-        session.config_mut().set_extension(crate::snapshot::past::tables(state, &self.request.notices));
+        session.config_mut().set_extension(crate::snapshot::past::tables(state));
         if let Some(transaction) = &self.within {
             session.config_mut().set_extension(Arc::clone(transaction.reads()));
         }

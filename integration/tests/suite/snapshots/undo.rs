@@ -121,6 +121,13 @@ fn the_history_of_an_asynchronous_journal_survives_the_cluster_and_can_be_purged
             client.update(if retention == "0" { "DROP TABLE p PURGE" } else { "DROP TABLE p" }).await?;
         }
 
+        client.update("CREATE TABLE quick (k INT) WITH (replicas = 2)").await?;
+        let mut times = Vec::new();
+        for k in 1..=5 {
+            client.update(&format!("INSERT INTO quick VALUES ({k})")).await?;
+            times.push(now(&client).await?);
+        }
+
         fill(&client, "t", 100, " WITH (replicas = 2)").await?;
         wait_for_rows(&client, 0, "system.partitions WHERE NOT journaled").await?;
         let (at, rows) = (now(&client).await?, contents(&client, "t").await?);
@@ -140,6 +147,13 @@ fn the_history_of_an_asynchronous_journal_survives_the_cluster_and_can_be_purged
         script(&client, "UNDROP TABLE p; UNDROP TABLE t").await?;
         assert_eq!(text(&client, "SELECT sum(k) FROM p UNION ALL SELECT sum(k) FROM t").await?, "1, 55");
         refused(&client, "RESTORE TABLE p TO VERSION 1", NotFound).await?;
+        // The journal skips some of these commits. No time may give the rows of another.
+        for (count, at) in (1..).zip(times) {
+            match client.update(&format!("RESTORE TABLE quick TO TIMESTAMP '{at}' AS quick_{count}")).await {
+                Ok(rows) => assert_eq!(rows, count),
+                Err(failure) => ensure!(count < 5 && failure.kind() == NotFound, "{count}: {failure:?}"),
+            }
+        }
         client.update(&format!("RESTORE TABLE t TO TIMESTAMP '{at}'")).await?;
         assert_eq!(contents(&client, "t").await?, rows);
         cluster.stop().await

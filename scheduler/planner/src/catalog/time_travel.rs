@@ -284,11 +284,12 @@ fn at_point(session: &dyn Session, topology: &Topology, table: &Arc<Table>, poin
             return if refusal.is_final { stored } else { Ok(stored.unwrap_or(held)) };
         }
         // An asynchronous journal skips versions, which an owner that got its partitions back may still have.
-        if refusal.is_none()
-            && let Ok(former) = former_table(&topology.state, table, point)
-        {
-            let same = Lookup::History(table.id, Point::Version(former.version));
-            return Ok(PastTables::get(session, same).unwrap_or_else(|_| held_as(table, former)));
+        if let Ok(former) = former_table(&topology.state, table, point) {
+            match PastTables::get(session, Lookup::History(table.id, Point::Version(former.version))) {
+                Ok(stored) => return Ok(stored),
+                Err(_) if refusal.is_none() => return Ok(held_as(table, former)),
+                Err(_) => {}
+            }
         }
     }
     PastTables::get(session, Lookup::History(table.id, point))

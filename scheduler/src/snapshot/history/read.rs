@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_control::{
     sessions::stored::replayed,
     state::{
-        ClusterState, Journal, Table,
+        ClusterState, Journal, Table, TableName,
         undo::{Point, Run, Span, Stamp},
     },
 };
@@ -19,6 +19,7 @@ use ancho_exec::plan::{
 };
 use ancho_planner::catalog::published::PublishedTable;
 use arrow::datatypes::SchemaRef;
+use chrono::DateTime;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::Segment;
@@ -29,8 +30,6 @@ use crate::snapshot::journals::{AT_ONCE, Stores};
 pub(in crate::snapshot) struct Found {
     /// That commit.
     pub(in crate::snapshot) stamp: Stamp,
-    /// No commit that an asynchronous journal skipped can lie between it and the point.
-    pub(in crate::snapshot) is_exact: bool,
     pub(super) parts: Vec<Part>,
     pub(in crate::snapshot) schema: SchemaRef,
     /// The table that has the parts, unless its columns have changed since.
@@ -111,13 +110,31 @@ pub(in crate::snapshot) async fn table_at(
             table.name, stamp.version
         )));
     }
-    let is_exact =
-        matches!(point, Point::Version(_)) || stamp.version == table.version || until.version == stamp.version + 1;
+    if let Point::Time(at_ms) = point
+        && stamp.version != table.version
+    {
+        check_no_gap(&table.name, (stamp, until), at_ms)?;
+    }
     let schema = table.schema_at(stamp.version)?;
     let is_unaltered = table.alterations.iter().all(|alteration| alteration.version <= stamp.version);
     let layout =
         state.stored_table(table.id).filter(|stored| is_unaltered && stored.schema_version == table.schema_version);
-    Ok(Found { stamp, is_exact, parts, schema, layout: layout.cloned() })
+    Ok(Found { stamp, parts, schema, layout: layout.cloned() })
+}
+
+/// Refuses a time between two stored commits if an asynchronous journal has skipped others there.
+pub(super) fn check_no_gap(name: &TableName, (from, until): (Stamp, Stamp), at_ms: u64) -> Result<()> {
+    if until == Stamp::NEVER || until.version == from.version + 1 || at_ms == from.at_ms {
+        return Ok(());
+    }
+    let [from, until] = [from, until].map(|stamp| {
+        let at = DateTime::from_timestamp_millis(stamp.at_ms.cast_signed()).unwrap_or_default();
+        format!("version {} of '{}'", stamp.version, at.format("%F %T%.3fZ"))
+    });
+    Err(Error::not_found(format!(
+        "the journal of table {name} lacks versions around that time; the nearest that it has are {from} and {until}. \
+         Read one of these, or set durability = 'object_store' to keep every version from now on"
+    )))
 }
 
 /// The commits between which all parts were current.

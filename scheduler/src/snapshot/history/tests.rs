@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::UNIX_EPOCH};
 use ancho_control::state::{
     Checkpoint, NewTable, Request, StagedPart, TableName, Uploaded,
     testing::{Cluster, new_table, write},
-    undo::Point,
+    undo::{Point, Stamp},
 };
 use ancho_core::{
     error::ErrorKind,
@@ -51,6 +51,18 @@ fn a_table_with_many_changed_partitions_writes_its_segments_less_often() {
         let is_due = |seconds: &u64| due_tables(&cluster.0, HOUR_MS + 1000 * seconds).contains(&id);
         assert_eq!((0..100).find(is_due), Some(due_s), "{partitions}");
     }
+}
+
+#[test]
+fn a_time_among_skipped_commits_is_refused_with_the_nearest_ones() {
+    let stamp = |version| Stamp { version, at_ms: version * 100 };
+    let check = |until, at_ms| read::check_no_gap(&TableName::public("t"), (stamp(2), until), at_ms);
+    for (until, at_ms) in [(stamp(3), 250), (stamp(5), 200), (Stamp::NEVER, 450)] {
+        check(until, at_ms).unwrap();
+    }
+    let message = check(stamp(5), 450).unwrap_err().message;
+    let nearest = "version 2 of '1970-01-01 00:00:00.200Z' and version 5 of '1970-01-01 00:00:00.500Z'";
+    assert!(message.contains(nearest), "{message}");
 }
 
 /// A commit every hour for 150 hours, of which 72 are kept.
@@ -100,7 +112,7 @@ async fn the_clean_up_leaves_every_version_of_the_retention_whole() {
     for version in 78..=150 {
         let found = table_at(state, table, Point::Time(time_of(version) + 1), now).await.unwrap();
         let journal = found.parts[0].journal.as_ref().unwrap();
-        assert_eq!((found.stamp.version, found.parts[0].span.rows, found.is_exact), (version, 5 * version, true));
+        assert_eq!((found.stamp.version, found.parts[0].span.rows), (version, 5 * version));
         assert_eq!(journal.checkpoint.version + journal.entries.len() as u64, version);
         for key in &named_objects(&store, &folder, journal).await.unwrap() {
             assert!(dir.path().join(key).exists(), "{key} of version {version}");
