@@ -78,8 +78,8 @@ impl Request<'_> {
         }
         let same = dataset.definition == spec.definition();
         let alike = is_made_for(table, spec, self.columns);
-        // An appended table may have rows that its source has not, so only a run-time selection replaces it.
-        let reselects = self.reselects && (same || !spec.appends());
+        // An appended table may have rows that its source has not.
+        let reselects = self.reselects && !spec.appends();
         if !alike && (reselects || (stores_rows(spec) && was_never_loaded(table))) {
             return Ok(Change::Replaced);
         }

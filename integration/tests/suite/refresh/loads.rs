@@ -183,6 +183,10 @@ mod full {
         file("c.csv", "")?;
         let again = client.apply(&spec("gone", "")).await?.remove(0);
         ensure!(again.rows == Some(0), "{again:?}");
+        // Other columns would need a new table, which lacks the rows of removed files.
+        let patch = r#"{"table": "soft", "refresh_sql": "SELECT k, at FROM soft"}"#;
+        let refused = client.action("ancho.set_refresh_sql", patch).await;
+        ensure!(format!("{refused:?}").contains("would select other columns"), "{refused:?}");
         is(client, "SELECT sum(k) FROM soft", 1).await
     }
 
