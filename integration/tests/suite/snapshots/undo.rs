@@ -131,12 +131,13 @@ fn the_history_of_an_asynchronous_journal_survives_the_cluster_and_can_be_purged
         fill(&client, "t", 100, " WITH (replicas = 2)").await?;
         wait_for_rows(&client, 0, "system.partitions WHERE NOT journaled").await?;
         let (at, rows) = (now(&client).await?, contents(&client, "t").await?);
+        let earlier = journal_files(&journals)?;
         script(&client, "DELETE FROM t WHERE k > 1; DROP TABLE t").await?;
         wait_until("the history of the delete", PATIENCE, || async {
             let segment = format!("/history/{:020}_", 2);
             let found =
                 journal_files(&journals)?.into_keys().filter(|key| key.contains(&segment) && key.ends_with(".json"));
-            Ok((found.count() == 4).then_some(()))
+            Ok((found.filter(|key| !earlier.contains_key(key)).count() >= 4).then_some(()))
         })
         .await?;
         cluster.stop().await?;
