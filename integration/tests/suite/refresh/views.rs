@@ -95,6 +95,16 @@ async fn materialized_views_refresh_as_their_options_say(client: &Client) -> Res
     }
     becomes(client, "SELECT sum(k) FROM timed", 5).await?;
     client.update("DROP MATERIALIZED VIEW timed").await?;
+    // Without a key, a group that grows would be appended a second time.
+    let counts = |key: &str, query: &str| {
+        format!("CREATE MATERIALIZED VIEW counts WITH (refresh_mode = 'append', time_column = 'k'{key}) AS {query}")
+    };
+    let grouped = "SELECT k, count(*) AS n FROM t GROUP BY k";
+    for query in [grouped, "SELECT k, count(*) OVER (PARTITION BY k) AS n FROM t"] {
+        refused(client, &counts("", query), "set primary_key").await?;
+    }
+    client.update(&counts(", primary_key = 'k'", grouped)).await?;
+    client.update("DROP MATERIALIZED VIEW counts").await?;
     // A failure keeps the rows, and the next change ends it.
     becomes(client, "SELECT count(*) FROM system.refreshes WHERE table_name = 'live' AND status = 'failed'", 1).await?;
     is(client, "SELECT n FROM live", 0).await?;

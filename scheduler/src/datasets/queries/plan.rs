@@ -30,7 +30,7 @@ use ancho_sql::{
     logical::{result_types, text_types},
 };
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema, SchemaRef};
-use datafusion::logical_expr::LogicalPlan;
+use datafusion::logical_expr::{Distinct, LogicalPlan};
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
@@ -121,6 +121,13 @@ pub(crate) fn plan<'a>(
         if !plan.get_parameter_names()?.is_empty() {
             return Err(Error::invalid("a view cannot have parameters").with(Condition::UnboundParameter));
         }
+        if spec.appends() && spec.acceleration.primary_key.is_empty() && revises_rows(&plan) {
+            return Err(Error::invalid(format!(
+                "{} appends, but new input changes the rows of its aggregates or windows, so it would keep both versions; \
+                 set primary_key to the columns that identify a row, or refresh_mode to full",
+                spec.name
+            )));
+        }
         if !view.columns.0.fields().is_empty() {
             plan = with_columns(plan, &view)?;
         }
@@ -156,6 +163,15 @@ pub(crate) fn plan<'a>(
         let cached = Cached::add((reader, spec), (state, attempt), (&statement, &plan), &columns);
         Ok(Planned { query: plan, columns, cached })
     })
+}
+
+/// Whether a new row of its input can change the values of a row that the query has given before.
+fn revises_rows(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Aggregate(aggregate) if !aggregate.aggr_expr.is_empty() => true,
+        LogicalPlan::Window(_) | LogicalPlan::Distinct(Distinct::On(_)) => true,
+        _ => plan.inputs().into_iter().any(revises_rows),
+    }
 }
 
 /// The plain view with the same names. Its columns have no types.
