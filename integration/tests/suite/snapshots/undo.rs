@@ -343,6 +343,31 @@ fn a_purge_reaches_the_table_from_before_the_key() {
 }
 
 #[test]
+fn purged_versions_are_not_read_from_the_executors() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (cluster, client) = with_store(1).await?;
+        for (t, options) in [("journaled", ""), ("local", "WITH (durability = 'local')")] {
+            script(&client, &format!("CREATE TABLE {t} (k INT) {options}; INSERT INTO {t} VALUES (1), (2)")).await?;
+            let points = ["VERSION AS OF 1".to_owned(), format!("TIMESTAMP AS OF '{}'", now(&client).await?)];
+            let reads = points.map(|point| format!("SELECT sum(k) FROM {t} FOR {point}"));
+            client.update(&format!("DELETE FROM {t} WHERE k = 2")).await?;
+            for sql in &reads {
+                assert_eq!(text(&client, sql).await?, "3");
+            }
+            script(&client, &format!("OPTIMIZE TABLE {t}; PURGE HISTORY OF {t}; INSERT INTO {t} VALUES (4)")).await?;
+            for sql in &reads {
+                let failure = client.query(sql).await.err().with_context(|| format!("{sql} has read purged rows"))?;
+                ensure!(failure.kind() == NotFound, "{sql}: {failure}");
+            }
+            refused(&client, &format!("RESTORE TABLE {t} TO VERSION 1 AS back"), NotFound).await?;
+            assert_eq!(text(&client, &format!("SELECT sum(k) FROM {t} FOR VERSION AS OF 2")).await?, "1");
+        }
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn without_a_store_an_unwritten_table_is_empty_and_a_replaced_one_is_gone() {
     run(async {
         let _turn = turns::shared().await?;

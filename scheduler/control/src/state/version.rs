@@ -38,6 +38,7 @@ use super::{
     apply::Applied,
     cluster::{ClusterState, Executor},
     command::{Command, Outcome},
+    undo::UndoChange,
 };
 
 impl Command {
@@ -56,6 +57,7 @@ impl Command {
             | Self::Owned { command, .. }
             | Self::CommitGroup { command, .. } => command.since(),
             Self::CommitDefinitions { definitions, .. } => definitions.since(),
+            Self::Undo(UndoChange::PurgeHistory { .. }) => ClusterVersion::V5,
             #[cfg(test)]
             Self::Probe(since) => *since,
             Self::AbandonLoad { .. }

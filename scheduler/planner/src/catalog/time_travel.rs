@@ -199,6 +199,9 @@ fn find(session: &dyn Session, name: &TableName, moment: &Moment) -> Result<Past
         // Each table counts its own versions, so a version names no other.
         Moment::Point(point) => at_point(session, &topology, live.ok_or_else(|| missing(name))?, *point)?,
     };
+    if past.snapshot.is_none() && past.table.as_ref().is_some_and(|table| state.is_purged(table, past.version)) {
+        return Err(Error::not_found(format!("version {} of table {name} was purged; read a later one", past.version)));
+    }
     if live.zip(past.table.as_ref()).is_none_or(|(live, read)| live.id != read.id) {
         Guard::check_predecessor(session, name, past.table.as_ref().map(|table| table.id))?;
     }

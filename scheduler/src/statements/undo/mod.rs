@@ -153,6 +153,11 @@ impl UndoStatement {
                 if !former.is_empty() {
                     purge_dropped(engine, &state, &former, caller).boxed().await?;
                 }
+                // Executors keep former versions for some minutes, whatever the store has.
+                let hide = Command::Undo(UndoChange::PurgeHistory { table: table.id, before: table.version });
+                if hide.since() <= state.cluster_version() {
+                    propose(engine.node(), hide).boxed().await?;
+                }
             }
             Self::SetRetention(retention) => {
                 let change = UndoChange::SetRetention { retention: *retention };

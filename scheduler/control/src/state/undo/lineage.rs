@@ -27,6 +27,9 @@ pub(super) struct Lineage {
     /// When the last of these ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     first_write_ms: Option<u64>,
+    /// Its history was purged up to this version, from cluster version 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    purged_before: Option<u64>,
 }
 
 /// A name, and when a table had it.
@@ -86,6 +89,21 @@ impl ClusterState {
     #[must_use]
     pub fn has_lineage(&self, id: TableId) -> bool {
         self.undo.lineages.contains_key(&id)
+    }
+
+    /// Whether a former version of a table was purged. Executors may still have its files.
+    #[must_use]
+    pub fn is_purged(&self, table: &Table, version: u64) -> bool {
+        let before = self.undo.lineages.get(&table.id).and_then(|lineage| lineage.purged_before);
+        // A restore of the cluster may have put the table back to an earlier version.
+        before.is_some_and(|before| version < before.min(table.version))
+    }
+
+    pub(super) fn record_purge(&mut self, id: TableId, before: u64) {
+        if self.live_or_dropped(id).is_some() {
+            let lineage = self.undo.lineages.get_or_insert_with(id, Lineage::default);
+            lineage.purged_before = lineage.purged_before.max(Some(before));
+        }
     }
 
     /// The names that a table has had. One that lasted only within a transaction is known if it was dropped under it.

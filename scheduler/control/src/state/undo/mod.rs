@@ -106,6 +106,8 @@ pub enum UndoChange {
     Expire,
     /// The store has what was superseded in each of these partitions up to a version of its table.
     Archived { through: Vec<(PartitionId, u64)> },
+    /// No statement may read the versions of a table before this one.
+    PurgeHistory { table: TableId, before: u64 },
 }
 
 impl ClusterState {
@@ -148,6 +150,7 @@ impl ClusterState {
             UndoChange::SetRetention { retention } => self.undo.retention = retention,
             UndoChange::Undrop { table, name } => return self.undrop(table, name),
             UndoChange::Purge { tables } => tables.into_iter().for_each(|id| self.forget_table(id)),
+            UndoChange::PurgeHistory { table, before } => self.record_purge(table, before),
             UndoChange::Expire => {
                 let expired = self.dropped_tables().filter(|dropped| dropped.expires_ms() <= now_ms);
                 let expired: Vec<TableId> = expired.map(|dropped| dropped.table.id).collect();
