@@ -179,8 +179,7 @@ pub(super) fn head(
             )));
         }
     }
-    let guarded =
-        sample.records.first().filter(|first| has_header && options.detects_header && first.filled().count() > 1);
+    let guarded = sample.records.first().filter(|first| has_header && options.detects_header && first.fields.len() > 1);
     if has_header && !options.pads_rows && options.rows_after_header == 0 {
         sections::check_widths(&sample, wanted.types && guarded.is_some(), &lines_above)?;
     }

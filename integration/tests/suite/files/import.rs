@@ -146,10 +146,10 @@ async fn says_what_it_decided(user: &User) -> Result<()> {
     user.import("nested.json --dry-run", true, &["l STRUCT<n BIGINT>[]"]).await?;
     user.write("bare.csv", "3,d\n4\n5,e\n")?;
     user.import("bare.csv --null-padding --table 東京", false, &["--no-header"]).await?;
-    user.import("bare.csv --skip 2 --dry-run", true, &["line 3 is read as the header"]).await?;
+    user.import("bare.csv --skip 2 --dry-run", true, &["line 3 is read as a row", "(--header)"]).await?;
     let sql = format!("SELECT * FROM read_csv('{}/bare.csv', null_padding => true)", user.dir.display());
     let shell = Command::new(binary()?).args(["sql", "-c", &sql]).env("ANCHO_URL", user.client.url()).output().await?;
-    ensure!(String::from_utf8_lossy(&shell.stderr).contains("line 1 is read as the header"), "{shell:?}");
+    ensure!(String::from_utf8_lossy(&shell.stderr).contains("line 1 is read as a row"), "{shell:?}");
     user.write("pod.yaml", format!("datasets: [{{name: direct, from: 'file://{}/days.json'}}]", user.dir.display()))?;
     let mut apply = Command::new(binary()?);
     apply.args(["apply", "-f", "pod.yaml"]).current_dir(&user.dir).env("ANCHO_URL", user.client.url());

@@ -293,7 +293,7 @@ pub fn cases() -> Vec<Case> {
             .option("json_path", "$.*")
             .dataset()
             .function("read_json")
-            .copy("key TEXT, x INT")
+            .copy("\"key\" TEXT, x INT")
             .holds(&["a|1", "b|2"]),
         case("other spellings in COPY")
             .csv("k;x;n;d\na;1.200,50;;9/30/2023\nb;3;5;1/2/2024\n")
