@@ -3,7 +3,6 @@
 //! * [`cluster`] – clusters in this process ([`cluster::in_process`]) and as real processes ([`cluster::processes`])
 //! * [`client`] – Flight SQL statements with typed errors
 //! * [`slt`] – the SQL corpus, `sql/*.slt`, and whether an outcome is the expected one; see `sql/README.md`
-//! * [`corpus`], [`reference`](mod@reference), [`judge`](mod@judge) – comparison with DataFusion, kept for compatibility
 //! * [`object_store`](mod@object_store) – a real S3 server on the loopback address
 //! * [`store_proxy`] – the same server, failing in chosen ways
 //! * [`mysql`] – a real MariaDB server on the loopback address
@@ -15,16 +14,13 @@
 pub mod client;
 pub mod cluster;
 pub mod conda;
-pub mod corpus;
 pub mod gate;
 pub mod history;
-pub mod judge;
 pub mod kafka;
 pub mod mysql;
 pub mod object_store;
 pub mod ports;
 pub mod postgres;
-pub mod reference;
 pub mod runtime;
 pub mod slt;
 pub mod sources;

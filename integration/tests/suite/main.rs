@@ -55,7 +55,6 @@ mod cases;
 mod changes;
 mod cluster_version;
 mod copying;
-mod corpus_format;
 mod crash_matrix;
 mod differential;
 mod disaster;
