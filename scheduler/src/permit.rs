@@ -2,13 +2,7 @@
 use std::collections::BTreeSet;
 
 use ancho_control::state::{Access, ClusterState, Owned, Privilege, TableName, functions::Signature};
-use ancho_core::{
-    alter::visible,
-    dialect::SqlDialect,
-    error::{Error, Result},
-    identity::Role,
-    spec::settings::keeps_repeats,
-};
+use ancho_core::{alter::visible, dialect::SqlDialect, error::Result, identity::Role, spec::settings::keeps_repeats};
 use ancho_frontend::request::{Principal, RequestContext};
 use ancho_planner::catalog::policies::Action;
 

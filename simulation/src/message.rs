@@ -177,8 +177,6 @@ pub enum Answer {
     Sealed { executor: ExecutorId, incarnation: String, uploaded: Option<Box<Uploaded>> },
     /// The version that the part may be committed on.
     Rebased { base: u64 },
-    /// Done.
-    Done,
     /// Refused.
     Refused(ErrorKind, String),
 }

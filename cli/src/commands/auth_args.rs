@@ -48,11 +48,13 @@ impl AuthArgs {
     /// # Errors
     /// The password cannot be read, or the flags for JWTs are incomplete.
     pub fn options(&self) -> anyhow::Result<Option<AuthOptions>> {
-        let mut options = AuthOptions::default();
-        options.admin_password = self.admin_password()?;
-        options.jwt = self.jwt()?;
-        options.token_lifetime = self.token_lifetime;
-        options.login_failures = self.login_failures;
+        let options = AuthOptions {
+            admin_password: self.admin_password()?,
+            jwt: self.jwt()?,
+            token_lifetime: self.token_lifetime,
+            login_failures: self.login_failures,
+            ..AuthOptions::default()
+        };
         let is_on = self.auth || options.admin_password.is_some() || options.jwt.is_some();
         Ok(is_on.then_some(options))
     }

@@ -24,11 +24,7 @@ pub(super) struct ScrubArgs {
 
 impl ScrubArgs {
     pub(super) fn options(&self) -> ScrubOptions {
-        let mut options = ScrubOptions::default();
-        options.enabled = !self.no_scrub;
-        options.bytes_per_second = self.scrub_rate;
-        options.interval = self.scrub_interval;
-        options
+        ScrubOptions { enabled: !self.no_scrub, bytes_per_second: self.scrub_rate, interval: self.scrub_interval }
     }
 }
 

@@ -244,8 +244,7 @@ mod tests {
     }
 
     fn add(registry: &Registry, id: &str, principal: &Principal) -> (u64, Arc<Entry>) {
-        let mut context = RequestContext::default();
-        context.principal = principal.clone();
+        let context = RequestContext { principal: principal.clone(), ..RequestContext::default() };
         let entry = Arc::new(Entry::new(id.into(), &context, "SELECT 1"));
         (registry.add(Arc::clone(&entry)), entry)
     }

@@ -45,13 +45,14 @@ impl Server {
         let dir = tempfile::tempdir()?;
         let files = dir.path().canonicalize()?.join("files");
         std::fs::create_dir(&files)?;
-        let mut auth = AuthOptions::default();
-        auth.admin_password = Some(Secret::new(ADMIN_PASSWORD));
-        auth.token_lifetime = token_lifetime;
-        auth.scram = scram;
-        auth.login_failures = u16::MAX;
         let provider = Provider::new()?;
-        auth.jwt = Some(provider.publish(&dir.path().join("jwks.json"))?);
+        let auth = AuthOptions {
+            admin_password: Some(Secret::new(ADMIN_PASSWORD)),
+            token_lifetime,
+            scram,
+            login_failures: u16::MAX,
+            jwt: Some(provider.publish(&dir.path().join("jwks.json"))?),
+        };
 
         let mut addresses = BTreeMap::new();
         for id in 1..=schedulers {

@@ -45,7 +45,7 @@ const MAX_COLUMNS: usize = 32;
 const MAX_NAME_BYTES: usize = 63;
 
 #[derive(Debug, Clone)]
-pub(crate) struct CreateIndex {
+pub struct CreateIndex {
     pub(super) table: TableName,
     pub(super) is_unique: bool,
     /// It is unique, and more than a `UNIQUE` constraint over its keys.

@@ -63,7 +63,7 @@ pub enum IndexStatement {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum IndexChange {
+pub enum IndexChange {
     Drop,
     Rename(String),
     Options(Options),

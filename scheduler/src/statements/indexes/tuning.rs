@@ -48,14 +48,14 @@ type Parameters = Vec<(String, String)>;
 
 /// `SET (…)` or `RESET (…)`.
 #[derive(Debug, Clone)]
-pub(crate) enum Options {
+pub enum Options {
     Set(Parameters),
     Reset(Parameters),
 }
 
 /// A change of `ALTER TABLE`.
 #[derive(Debug, Clone)]
-pub(crate) enum Tuning {
+pub enum Tuning {
     Options(Options),
     Unlogged(bool),
     ClusterOn(Option<String>),
@@ -67,7 +67,7 @@ pub(crate) enum Tuning {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum OfColumn {
+pub enum OfColumn {
     Statistics(Option<i32>),
     Storage(char),
     Compression(Option<char>),

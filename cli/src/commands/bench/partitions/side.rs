@@ -1,7 +1,7 @@
 //! One of the two clusters, and the operations on its partitioned table.
 use std::{path::Path, time::Duration};
 
-use ancho_benchmarks::{runner::FlightSqlEngine, short::expect_integers};
+use ancho_benchmarks::{clients::expect_integers, runner::FlightSqlEngine};
 use anyhow::{Context, ensure};
 
 use crate::{

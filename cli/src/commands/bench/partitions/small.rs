@@ -2,9 +2,9 @@
 use std::time::{Duration, Instant};
 
 use ancho_benchmarks::{
+    clients::expect_integers,
     findings::{Findings, percentile},
     runner::FlightSqlEngine,
-    short::expect_integers,
 };
 use anyhow::ensure;
 
