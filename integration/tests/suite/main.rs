@@ -38,7 +38,7 @@
 //! * `golden` – wire and stored formats, against the files of their versions
 //! * `cluster_version` – nodes that are too old, and data that is too new
 //! * `replacing` – tables replaced, by datasets and by statements, and what is left when that fails
-//! * `slt_format`, `corpus_format` – the readers of the corpus
+//! * `slt_format` – the reader of the corpus
 //! * `history` – the checker of transaction histories
 //! * `rolling` – rolling upgrades, graceful stops and `ancho upgrade`
 //! * `relayout` – tables that are repartitioned while they are in use
