@@ -70,7 +70,7 @@ impl Section {
 
 /// How to measure.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub struct Args {
     /// Sections to run; by default all
     #[arg(long, value_delimiter = ',', value_name = "SECTION,…")]
     only: Vec<Section>,

@@ -23,7 +23,7 @@ const KEYS: i64 = 200;
 
 /// How to measure.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub struct Args {
     /// Rows of the large table
     #[arg(
         long,

@@ -42,7 +42,7 @@ fn handle(batch: &RecordBatch) -> Vec<u8> {
         transaction: Some("t".to_owned()),
         ..StatementHandle::plain("INSERT INTO t VALUES ($1, $2, $3)".to_owned(), StatementKind::Update)
     };
-    handle.encode(usize::MAX).unwrap().to_vec()
+    handle.encode_for("", usize::MAX).unwrap().to_vec()
 }
 
 fn stream(batch: &RecordBatch, compression: Option<CompressionType>) -> Vec<u8> {
@@ -61,7 +61,7 @@ pub fn with_length_everywhere<'a>(bytes: &'a [u8], length: &'a [u8]) -> impl Ite
 fn statement_handles() {
     let seeds: Vec<_> = batches().iter().map(handle).collect();
     fuzz_bytes("handles", &seeds, |_, bytes| {
-        StatementHandle::decode(bytes).inspect_err(|error| assert_eq!(error.kind, ErrorKind::NotFound)).is_ok()
+        StatementHandle::decode_for("", bytes).inspect_err(|error| assert_eq!(error.kind, ErrorKind::NotFound)).is_ok()
     });
 }
 
@@ -75,7 +75,8 @@ fn stored_schemas() {
 fn a_length_in_a_handle_allocates_nothing() {
     let valid = handle(&batches()[2]);
     for length in [&i32::MAX.to_le_bytes()[..], &(1_u64 << 50).to_le_bytes()] {
-        let refused = with_length_everywhere(&valid, length).filter(|bytes| StatementHandle::decode(bytes).is_err());
+        let refused =
+            with_length_everywhere(&valid, length).filter(|bytes| StatementHandle::decode_for("", bytes).is_err());
         assert!(within_limits(|| refused.count()) > 0);
     }
 }

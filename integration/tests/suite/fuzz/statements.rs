@@ -1,6 +1,7 @@
 //! SQL extensions, placeholders, scripts, and the shell's splitter.
 use ancho_cli::shell::split::split;
-use ancho_frontend::{placeholders::number_placeholders, script::Script};
+use ancho_core::sql_text::Text;
+use ancho_frontend::script::Script;
 use ancho_scheduler::Statement;
 
 use super::runner::{fuzz_text, on_large_stack};
@@ -43,8 +44,18 @@ fn statement_extensions() {
 
 #[test]
 fn placeholders() {
+    for (sql, expected) in [
+        ("SELECT '?', ''' ?', \"a?\", ? -- ?\n, ?", "SELECT '?', ''' ?', \"a?\", $1 -- ?\n, $2"),
+        ("SELECT /* ? /* ? */ ? */ ?", "SELECT /* ? /* ? */ ? */ $1"),
+        ("SELECT E'\\'?', 'é?', ?", "SELECT E'\\'?', 'é?', $1"),
+        ("SELECT $$ ? $$, $a$ ? $$ ? $a$, ?", "SELECT $$ ? $$, $a$ ? $$ ? $a$, $1"),
+        ("SELECT $1, '?'", "SELECT $1, '?'"),
+    ] {
+        assert_eq!(Text::new(sql).numbered().unwrap().as_str(), expected);
+    }
+    assert!(Text::new("SELECT $1, ?").numbered().is_err());
     fuzz_text("placeholders", QUOTED, |sql| {
-        let Ok(numbered) = number_placeholders(sql) else { return false };
+        let Ok(numbered) = Text::new(sql).numbered() else { return false };
         let rest = |text: &str| text.replace(|c: char| c == '?' || c == '$' || c.is_ascii_digit(), "");
         assert_eq!(rest(&numbered), rest(sql), "more than placeholders changed");
         true

@@ -54,7 +54,10 @@ fn its_documents_are_written_alike() -> anyhow::Result<()> {
         let (kind, written) = match file.extension().and_then(|extension| extension.to_str()) {
             Some("cayenne") => ("manifest", PartitionManifest::decode(&bytes)?.encode()?),
             Some("json") if path.contains("/writes/") => ("write", StagedManifest::decode(&bytes)?.encode()?),
-            Some("json") if path.contains("/sets/") => ("set", SnapshotSet::decode_complete(&bytes)?.encode()?),
+            Some("json") if path.contains("/sets/") => {
+                let set = SnapshotSet::decode_complete(&bytes)?;
+                ("set", set.encode(&set.partition_spec)?)
+            }
             _ if file.ends_with("metadata.json") => ("head", Head::decode_complete(&bytes)?.encode()?),
             _ if file.ends_with("cluster.json") => ("cluster", serde_json::to_vec(&ClusterFile::read(dir.path())?)?),
             _ => continue,

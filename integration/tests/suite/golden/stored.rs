@@ -49,7 +49,7 @@ fn the_databases_have_the_same_tables() {
 fn handles_are_the_same_bytes() -> anyhow::Result<()> {
     let released = b"ancho/statement/1\0\x0a\x08SELECT 1";
     let plain = StatementHandle::plain("SELECT 1".into(), StatementKind::Query);
-    ensure!(StatementHandle::decode(released)? == plain);
+    ensure!(StatementHandle::decode_for("", released)? == plain);
 
     let rows = RecordBatch::try_from_iter([("$1", Arc::new(Int64Array::from(vec![7])) as ArrayRef)])?;
     let full = StatementHandle {
@@ -60,5 +60,8 @@ fn handles_are_the_same_bytes() -> anyhow::Result<()> {
         changed: Some(1),
         transaction: Some("x".into()),
     };
-    check("handles.txt", &format!("{}\n{}\n", to_hex(&plain.encode(1 << 20)?), to_hex(&full.encode(1 << 20)?)))
+    check(
+        "handles.txt",
+        &format!("{}\n{}\n", to_hex(&plain.encode_for("", 1 << 20)?), to_hex(&full.encode_for("", 1 << 20)?)),
+    )
 }

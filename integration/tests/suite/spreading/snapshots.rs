@@ -81,7 +81,8 @@ fn forget_newest_layout(store: &Path) -> anyhow::Result<()> {
     let mut head = Head::decode(&fs::read(&path)?)?;
     let entry = head.snapshots.last_mut().context("a snapshot")?;
     let stated = fs::read(store.join(&entry.set.key))?;
-    let bytes = SnapshotSet::decode(&stated)?.encode()?;
+    let set = SnapshotSet::decode(&stated)?;
+    let bytes = set.encode(&set.partition_spec)?;
     ensure!(bytes != stated, "the set states no layout");
     entry.set = StoredObject::of(entry.set.key.clone(), &bytes);
     fs::write(store.join(&entry.set.key), bytes)?;

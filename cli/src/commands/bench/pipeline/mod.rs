@@ -37,7 +37,7 @@ enum Section {
 
 /// How to measure.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub struct Args {
     /// Sections to run; by default all
     #[arg(long, value_delimiter = ',', value_name = "SECTION,…")]
     only: Vec<Section>,
