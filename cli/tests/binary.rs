@@ -377,7 +377,7 @@ fn up_remembers_the_size_of_a_cluster_and_its_names_can_be_used() {
 fn a_process_that_does_not_come_up_is_told_with_the_end_of_its_log() {
     let dir = tempfile::tempdir().expect("a folder");
     // A file where a directory has to be made.
-    write(dir.path(), "executor-1", "in the way");
+    write(dir.path(), "executor-1/partitions", "in the way");
     let path = dir.path().to_str().expect("UTF-8");
     let told = bad(1, &["up", "--executors", "1", "--timeout", "20s", "--data-dir", path]);
     assert!(told.contains("executor-1 ended before it was ready") && told.contains("the last lines of"), "{told}");
