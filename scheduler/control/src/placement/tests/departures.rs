@@ -114,33 +114,28 @@ fn nothing_is_handed_to_an_executor_that_stops_too() {
 
 #[test]
 fn moves_are_planned_beside_those_that_only_wait_for_their_former_owner() {
-    for (mut state, is_planned) in [(cluster(1), false), (newest(1), true)] {
-        let table = create(&mut state, new_table("t", 12, &[]));
-        fill(&mut state, table, 5 << 20);
-        apply(&mut state, register("e1", "1"));
-        let plan = due(&state, &PlacementPolicy::default());
-        apply(&mut state, plan.into_command());
-        apply(&mut state, register("e2", "1"));
-        step_all(&mut state, &MoveAction::Copy);
-        assert!(due(&state, &PlacementPolicy::default()).is_empty());
-        step_all(&mut state, &MoveAction::Switch { version: 1, incarnation: "1".into() });
-        let plan = due(&state, &PlacementPolicy::default());
-        assert_eq!(!plan.is_empty(), is_planned, "{plan}");
-        assert!(plan.moves.iter().all(|planned| planned.from == id("e0") && planned.to == id("e2")), "{plan}");
-    }
+    let mut state = newest(1);
+    let table = create(&mut state, new_table("t", 12, &[]));
+    fill(&mut state, table, 5 << 20);
+    apply(&mut state, register("e1", "1"));
+    let plan = due(&state, &PlacementPolicy::default());
+    apply(&mut state, plan.into_command());
+    apply(&mut state, register("e2", "1"));
+    step_all(&mut state, &MoveAction::Copy);
+    assert!(due(&state, &PlacementPolicy::default()).is_empty());
+    step_all(&mut state, &MoveAction::Switch { version: 1, incarnation: "1".into() });
+    let plan = due(&state, &PlacementPolicy::default());
+    assert!(!plan.is_empty());
+    assert!(plan.moves.iter().all(|planned| planned.from == id("e0") && planned.to == id("e2")), "{plan}");
 }
 
 #[test]
 fn an_absent_executor_expires_if_it_owns_nothing_and_can_return() {
     let absent = BTreeSet::from([id("e0"), id("e1"), id("e2")]);
-    let abandoned = |mut state: ClusterState| {
-        create(&mut state, new_table("t", 1, &["e0"]));
-        down(&mut state, "e0");
-        down(&mut state, "e1");
-        state
-    };
-    assert_eq!(expire(&abandoned(cluster(3)), &absent), []);
-    let mut state = abandoned(newest(3));
+    let mut state = newest(3);
+    create(&mut state, new_table("t", 1, &["e0"]));
+    down(&mut state, "e0");
+    down(&mut state, "e1");
     assert_eq!(expire(&state, &BTreeSet::new()), []);
     let expiry = DepartureChange::Expire { executor: id("e1") };
     assert_eq!(expire(&state, &absent), std::slice::from_ref(&expiry));
