@@ -2,16 +2,21 @@
 use std::{
     collections::HashSet,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use ancho_core::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::PartitionId,
 };
 use ancho_proto::v1 as proto;
 use cayenne::{Partition, PartitionOptions};
+use tokio::time::{Instant, sleep};
 
 use super::{PartitionHost, slot::Slot};
+
+/// How long one call waits for partitions that have just been assigned.
+const OPENING: Duration = Duration::from_secs(5);
 
 impl PartitionHost {
     /// Reads these partitions, or all that are here. They are read and written meanwhile as ever.
@@ -24,9 +29,14 @@ impl PartitionHost {
             return Err(Error::not_found(format!("partition id {missing} is not on executor {}", self.executor_id)));
         }
         let wanted: HashSet<PartitionId> = wanted.iter().copied().collect();
-        let mut verified = Vec::new();
+        let (mut verified, mut waited) = (Vec::new(), Duration::ZERO);
         // One after the other: the disk has others to serve.
         for slot in slots.iter().filter(|slot| wanted.is_empty() || wanted.contains(&slot.id)) {
+            while waited < OPENING && slot.partition().is_err_and(|error| error.kind == ErrorKind::Unavailable) {
+                let began = Instant::now();
+                sleep(Duration::from_millis(20)).await;
+                waited += began.elapsed();
+            }
             verified.push(verify_slot(slot).await);
         }
         self.report_damage();
