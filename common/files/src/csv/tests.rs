@@ -293,7 +293,7 @@ async fn the_columns_of_a_table_settle_a_doubtful_delimiter_or_title() {
     for (names, text, expected) in [
         (&["a", "b;c"][..], "a, b;c\nx, y;5\n", "a|b;c / x|y;5"),
         (&["a", "b;c"], "a,b;c,new\nx,y;5,1\n", "a|b;c|new / x|y;5|1"),
-        (&["a", "b", "column_3"], "a,b,\n,,\nx,y,z\n", "a|b|column_3 / x|y|z"),
+        (&["a", "b", "column_3"], "a,b,\n,,\nx,y,z\n", "a|b|column_3 / NULL|NULL|NULL / x|y|z"),
     ] {
         let names = Some(Arc::new(names.iter().map(|name| (*name).to_owned()).collect()));
         let wanted = Inspect { names, ..INFER };
