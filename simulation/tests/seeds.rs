@@ -111,7 +111,8 @@ fn no_seed_breaks_an_invariant() {
         return;
     }
     let runs = setting("ANCHO_SIM_RUNS").unwrap_or_else(default_runs);
-    let first = setting("ANCHO_SIM_FIRST").unwrap_or(1);
+    // Few seeds reach a give-back; 64 and 80 do.
+    let first = setting("ANCHO_SIM_FIRST").unwrap_or(41);
     let began = Instant::now();
     let next = AtomicU64::new(first);
     let workers = thread::available_parallelism().map_or(1, usize::from);
