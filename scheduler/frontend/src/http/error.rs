@@ -125,7 +125,7 @@ mod tests {
     async fn an_answer_has_a_position_only_if_it_is_known() {
         let message = "table nowhere does not exist";
         for (sql, position) in [("SELECT * FROM nowhere", Some(15)), ("SELECT * FROM a_view", None)] {
-            let response = located(Error::not_found(message), sql);
+            let response = located(Error::unknown_table(&"nowhere"), sql);
             assert_eq!(response.status(), StatusCode::NOT_FOUND);
             let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
             let mut expected =

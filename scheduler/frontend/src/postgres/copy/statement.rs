@@ -115,7 +115,7 @@ fn parse_all<T>(sql: &str, clause: &str, parse: impl FnOnce(&mut Parser<'_>) -> 
         while parser.consume_token(&Token::SemiColon) {}
         parser.expect_token(&Token::EOF).map(|_| value)
     });
-    parsed.map_err(|error| syntax(format!("COPY: {error}")))
+    parsed.map_err(|error| syntax(format!("COPY: {error}")).with_parser_position())
 }
 
 fn name(parser: &mut Parser<'_>) -> Parsed<String> {
