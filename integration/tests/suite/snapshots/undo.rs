@@ -347,7 +347,7 @@ fn purged_versions_are_not_read_from_the_executors() {
     run(async {
         let _turn = turns::shared().await?;
         let (cluster, client) = with_store(1).await?;
-        for (t, options) in [("journaled", ""), ("local", "WITH (durability = 'local')")] {
+        for (t, options) in [("journaled", ""), ("unjournaled", "WITH (durability = 'local')")] {
             script(&client, &format!("CREATE TABLE {t} (k INT) {options}; INSERT INTO {t} VALUES (1), (2)")).await?;
             let points = ["VERSION AS OF 1".to_owned(), format!("TIMESTAMP AS OF '{}'", now(&client).await?)];
             let reads = points.map(|point| format!("SELECT sum(k) FROM {t} FOR {point}"));

@@ -1,5 +1,6 @@
 //! The limit on the fields of nested types, which each constructor checks.
 use ancho_core::dialect::SqlDialect;
+use datafusion::logical_expr::LogicalPlan;
 
 use super::database::Database;
 
@@ -24,6 +25,6 @@ async fn the_optimizer_sees_through_a_constructor() {
     let database = Database::new(SqlDialect::default());
     let sql = "SELECT get_field(named_struct('x', value), 'x') AS v FROM range(3)";
     let plan = database.plan(sql).await.map_err(|located| located.error).unwrap();
-    let plan = database.session.optimize(&plan).unwrap();
-    assert!(!plan.to_string().contains("named_struct("), "{plan}");
+    let is_wrapped = |plan: &LogicalPlan| format!("{plan:?}").contains("Constructor(");
+    assert!(is_wrapped(&plan) && !is_wrapped(&database.session.optimize(&plan).unwrap()), "{plan:?}");
 }
