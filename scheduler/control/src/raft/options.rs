@@ -29,6 +29,8 @@ pub struct RaftOptions {
 }
 
 impl RaftOptions {
+    /// The default of [`Self::executor_lease`].
+    pub const EXECUTOR_LEASE: Duration = Duration::from_secs(8);
     /// The default. The leader's lease is as long as the maximum, so an election begins after 1.3 to 1.6 s of silence.
     pub const ELECTION_TIMEOUT: (Duration, Duration) = (Duration::from_millis(500), Duration::from_millis(800));
 
@@ -44,7 +46,7 @@ impl RaftOptions {
             election_timeout: Self::ELECTION_TIMEOUT,
             snapshot_every: 5000,
             may_raise_with_store: false,
-            executor_lease: crate::sessions::SessionOptions::default().ttl,
+            executor_lease: Self::EXECUTOR_LEASE,
         }
     }
 

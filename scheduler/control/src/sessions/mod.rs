@@ -97,7 +97,7 @@ impl Default for SessionOptions {
     fn default() -> Self {
         Self {
             // With the margin and a sweep, a death is known within ten seconds.
-            ttl: Duration::from_secs(8),
+            ttl: crate::raft::RaftOptions::EXECUTOR_LEASE,
             margin: Duration::from_millis(1500),
             scheduler_urls: Vec::new(),
             placement_debounce: Duration::from_millis(200),
