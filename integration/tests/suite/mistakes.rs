@@ -248,6 +248,10 @@ const PLACES: &[&str] = &[
     "COPY m FROM 'file:///nope.csv' PARTITIONED BY (^id)",
     "COPY m TO 'DIRECTORY/new/' STORED AS CSV PARTITIONED BY (id, ^nope)",
     "COPY m FROM ^STDIN",
+    // Statements with a parser of their own.
+    "ALTER TABLE m PARTITION BY (id + ^)",
+    "UNDROP TABLE ^,",
+    "CREATE POLICY p ON m USING ^id",
     // Changes of rows.
     "DELETE FROM m WHERE id = 1\nLIMIT ^1",
     "UPDATE m SET id = 1 ORDER BY ^id",

@@ -43,7 +43,7 @@ impl PartitionBy {
             };
             parsed.and_then(|parsed| end(parser).map(|()| Some((name, if_exists, parsed)))).map_err(|why| {
                 let forms = "ALTER TABLE name PARTITION BY (expression, …) or ALTER TABLE name CANCEL PARTITION BY";
-                Error::invalid(format!("write {forms}: {why}")).with(Condition::Syntax)
+                Error::invalid(format!("write {forms}: {why}")).with(Condition::Syntax).with_parser_position()
             })
         })
     }

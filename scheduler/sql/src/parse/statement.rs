@@ -53,7 +53,7 @@ pub type Reader<T> = fn(&mut Parser<'_>) -> Result<T, String>;
 pub fn whole<T>(text: &Text, read: Reader<T>) -> Result<T> {
     after_keywords(text, |parser| {
         let parsed = read(parser).and_then(|statement| end(parser).map(|()| statement));
-        parsed.map_err(|why| Error::invalid(format!("write {}: {why}", text.verb().syntax())))
+        parsed.map_err(|why| Error::invalid(format!("write {}: {why}", text.verb().syntax())).with_parser_position())
     })
 }
 

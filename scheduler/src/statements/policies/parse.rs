@@ -35,7 +35,7 @@ pub(crate) fn statement(text: &Text, names: &Names<'_>) -> Result<Statement> {
                 Verb::Comment => "COMMENT ON POLICY name ON table IS 'text' | NULL",
                 _ => verb.syntax(),
             };
-            Error::invalid(format!("write {syntax}: {why}")).with(Condition::Syntax)
+            Error::invalid(format!("write {syntax}: {why}")).with(Condition::Syntax).with_parser_position()
         })
     })?;
     names.existing(&mut name)?;
