@@ -24,7 +24,7 @@ macro_rules! fences {
 fences! {
     CommitEpoch CommitPrimary PrimaryIncarnation FollowerIncarnation CommitSchema DeleteBase RequestId GroupRequests
     ReadVersions NewPartitions SourcePosition OutboxEpoch SwapVersion ReplicaEpoch PlaceEpoch MoveVersion SnapshotLease
-    ExecutorVersion ExecutorEpoch LeaseExpiry LeaseWait LeaderTerm KeepInDoubt
+    CommandVersion ExecutorVersion ExecutorEpoch LeaseExpiry LeaseWait LeaderTerm KeepInDoubt
     JournalFiles RemoteFiles LocalFiles StagedFiles PinnedFiles EvictingFiles JournalReaders UnknownPartition
     AbsentOwner SilentExecutor FirstQuestion SecondQuestion
 }

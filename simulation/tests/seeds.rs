@@ -31,6 +31,7 @@ const SITUATIONS: &[&str] = &[
     "live primary dropped",
     "live follower dropped",
     "commit with mixed releases",
+    "command of a later version",
     "refused upgrade",
     "hand-over",
     "give-back",

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use ancho_control::{
     placement::{PlacementPolicy, moves},
-    state::{Command, NewMove},
+    state::{Command, NewMove, undo::UndoChange},
 };
 use ancho_core::{
     ids::{ExecutorId, PartitionId},
@@ -82,6 +82,10 @@ impl Scheduler {
         let to = Release::BUILT.cluster_versions.max;
         if version < to && is_supported && context.rng.random_ratio(1, 10) {
             self.propose(Command::RaiseClusterVersion { to }, Then::Nothing, context);
+        }
+        // A command of the next version, which must not reach the schedulers that cannot read it.
+        if !is_supported && let Some(table) = self.state.listed().next().map(|table| table.id) {
+            self.propose(Command::Undo(UndoChange::PurgeHistory { table, before: 0 }), Then::Nothing, context);
         }
         if executors.is_empty() || !context.rng.random_ratio(1, 40) {
             return;

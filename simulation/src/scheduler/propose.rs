@@ -92,7 +92,7 @@ impl Scheduler {
 
     /// Writes a request that another scheduler sent, if this one leads.
     pub(super) fn propose_here(&mut self, request: Arc<Request>, then: Then, context: &mut Context<'_>) {
-        if !self.raft.leads() || is_too_new(&self.state, &request) {
+        if !self.raft.leads() || is_too_new(&self.state, &request, context) {
             return self.conclude(then, Err(Answer::NotLeader(self.raft.leader())), context);
         }
         let id = context.number();
@@ -121,7 +121,7 @@ impl Scheduler {
         let hint = proposal.hint.take();
         let is_deposed =
             proposal.term.is_some_and(|term| attempt > 1 || !self.raft.leads() || self.raft.term() != term);
-        if is_deposed || (self.raft.leads() && is_too_new(&self.state, &request)) {
+        if is_deposed || (self.raft.leads() && is_too_new(&self.state, &request, context)) {
             let outcome = if proposal.open { Outcome::Unknown } else { Outcome::NotApplied };
             return self.finish(id, outcome, context);
         }
@@ -241,6 +241,10 @@ impl Scheduler {
 }
 
 /// The leader keeps commands out of the log that the cluster version does not allow.
-fn is_too_new(state: &ClusterState, request: &Request) -> bool {
-    request.command.since() > state.cluster_version()
+fn is_too_new(state: &ClusterState, request: &Request, context: &mut Context<'_>) -> bool {
+    if context.oracle.removed.contains(&Fence::CommandVersion) || request.command.since() <= state.cluster_version() {
+        return false;
+    }
+    context.oracle.reach("command of a later version");
+    true
 }
