@@ -54,13 +54,11 @@ async fn one_odd_value_does_not_make_a_header_in_silence() {
     let doubt = "if it is a row, set csv_has_header to false";
     check_notes(&[
         ("1,Ann,absent\n2,Bob,5\n3,Cy,6\n", doubt),
-        (",5,2024-01-01\n2,6,2024-01-02\n3,7,2024-01-03\n", doubt),
         ("Ann,true,TBD\nBob,false,5\nCy,true,6\n", doubt),
         ("Ann,No,TBD\nBob,Yes,5\nCy,Yes,6\n", doubt),
         ("name,active,n\nBob,false,5\nCy,true,6\n", ""),
         ("group,true,false\na,1,5\nb,2,6\n", ""),
         ("Ann,n/a\nBob,5\nCy,6\n", doubt),
-        ("rooms,1,2,>2\na,1,2,3\nb,2,1,4\n", doubt),
         ("id,2023,2024\n1,5,6\n2,7,8\n", ""),
         ("id,1,2,3\n1,2,2,2\n2,1,3,4\n", ""),
         ("id,400,500\n1,2,3\n2,3,4\n", ""),
@@ -96,7 +94,6 @@ async fn a_first_line_like_the_rows_is_a_row() {
         ("0,1\n0,2\n1,2\n", "column_1|column_2 / 0|1 / 0|2 / 1|2", advice),
         ("Ann,1\nBo,5\nCy,6\n", "column_1|column_2 / Ann|1 / Bo|5 / Cy|6", advice),
         (",\n1,10\n2,20\n", "column_1|column_2 / NULL|NULL / 1|10 / 2|20", advice),
-        ("0,1\n0.5,0.25\n", "0|1 / 0.5|0.25", "is read as the header"),
         ("land,2024\n", "land|2024", "is read as the header"),
     ])
     .await;
@@ -107,6 +104,27 @@ async fn a_first_line_like_the_rows_is_a_row() {
     let stored = Inspect { names: Some(Arc::new(["column_1", "column_2"].map(str::to_owned).into())), ..INFER };
     let rows = load(b"Ann,x\nBo,y\n", &options(&[]), &stored, &[]).await.unwrap();
     assert_eq!(rows, "column_1|column_2 / Ann|x / Bo|y");
+}
+
+#[tokio::test]
+async fn a_first_line_that_may_be_the_header_or_a_row_is_refused() {
+    for text in [
+        ",10\n2,20\n3,30",
+        ",5,2024-01-01\n2,6,2024-01-02\n3,7,2024-01-03",
+        "1,2,3\n40,50,60\n70,80,90",
+        "Ann,1,2,3\nBob,5,9,2",
+        "rooms,1,2,>2\na,1,2,3\nb,2,1,4",
+        "item,2023,2024\na,1990,2005\nb,2011,1987",
+        "0,1\n0.5,0.25",
+        "red,a\nred,b\nblue,c",
+    ] {
+        let (rows, said) = import(text.as_bytes(), &options(&[])).await;
+        assert!(rows.is_empty() && said.contains("may be the header or a row"), "{text:?}: {rows} ({said})");
+        for (has_header, lines) in [("true", text.lines().count()), ("false", text.lines().count() + 1)] {
+            let (rows, said) = import(text.as_bytes(), &options(&[("has_header", has_header)])).await;
+            assert_eq!(rows.split(" / ").count(), lines, "{text:?}: {rows} ({said})");
+        }
+    }
 }
 
 #[tokio::test]
@@ -124,17 +142,17 @@ async fn rows_of_delimiters_have_a_note() {
 
 #[tokio::test]
 async fn a_repeated_header_is_no_row() {
-    let table = "town|kind / Ulm|a / Pisa|b / Bonn|c";
+    let table = "town|n / Ulm|1 / Pisa|2 / Bonn|3";
     check_tables(&[
-        ("town,kind\nUlm,a\nPisa,b\ntown,kind\nBonn,c", table, "line 4 repeats the header"),
-        ("\u{feff}town,kind\r\nUlm,a\r\n\u{feff}town,kind\nPisa,b\nBonn,c\ntown,kind", table, "line 3 and 1 more"),
-        ("\"town\";\"kind\"\nUlm;a\n\n\"town\";\"kind\"\nPisa;b\nBonn;c\n", table, "line 4 repeats"),
+        ("town,n\nUlm,1\nPisa,2\ntown,n\nBonn,3", table, "line 4 repeats the header"),
+        ("\u{feff}town,n\r\nUlm,1\r\n\u{feff}town,n\nPisa,2\nBonn,3\ntown,n", table, "line 3 and 1 more"),
+        ("\"town\";\"n\"\nUlm;1\n\n\"town\";\"n\"\nPisa;2\nBonn;3\n", table, "line 4 repeats"),
         (",n\n0,5\n,n\n0,6\n", "column_1|n / 0|5 / 0|6", "line 3 repeats"),
         ("k,v\n\"a\nk,v\nb\",1\nk,vv\n", "k|v / a\nk,v\nb|1 / k|vv", ""),
         ("word\na\nword\n", "word / a / word", ""),
     ])
     .await;
-    for second in ["kind,town", "Town,Kind", "\"town\",\"kind\""] {
+    for second in ["town,kind", "kind,town", "Town,Kind", "\"town\",\"kind\""] {
         let text = format!("town,kind\nUlm,a\n{second}\n");
         let row = second.replace('"', "").replace(',', "|");
         check_advice(&text, ("has_header", "true"), &format!("town|kind / Ulm|a / {row}")).await;

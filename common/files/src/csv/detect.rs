@@ -127,6 +127,7 @@ pub(super) fn head(
         notes.push(Note::of_file(format!("values keep their single quotes; to remove them, set {CSV_QUOTE} to \"'\"")));
     }
     let is_stated = !options.detects_header && dialect.skip_rows == Some(0);
+    let mut is_certain = true;
     if let Some(first) = sample.records.first().filter(|_| has_header && !is_stated && !is_literal) {
         let (skipped, is_new) =
             (lines_above(first), wanted.types && !first.filled().any(|name| is_expected(name, &wanted)));
@@ -154,7 +155,15 @@ pub(super) fn head(
             title::check_dropped(&sample, is_known, &lines_above)?;
             notes.extend(title::check_kept(&sample, bytes, wanted.types && !is_known, &lines_above)?);
         }
-        if has_header && looks != First::Header && (looks != First::Unknown || options.detects_header) {
+        if looks == First::Ambiguous && options.detects_header {
+            let message = format!(
+                "this line may be the header or a row; set {WITH_HEADER} if it is the header, or {CSV_HAS_HEADER} to \
+                 false if it is a row"
+            );
+            return Err(Fault::new(first.range.start, message));
+        }
+        is_certain = looks == First::Header;
+        if has_header && !is_certain && (looks != First::Unknown || options.detects_header) {
             let line = skipped + 1;
             notes.push(Note::of_file(format!(
                 "line {line} is read as the header; if it is a row, set {CSV_HAS_HEADER} to false"
@@ -183,8 +192,8 @@ pub(super) fn head(
     if has_header && !options.pads_rows && options.rows_after_header == 0 {
         sections::check_widths(&sample, wanted.types && guarded.is_some(), &lines_above)?;
     }
-    // The rows that are skipped below the header would be loaded after a second one.
-    let repeatable = guarded.filter(|_| options.rows_after_header == 0).and_then(|first| {
+    // The rows that are skipped below the header would be loaded after a second one. A line that may be a row is never skipped.
+    let repeatable = guarded.filter(|_| is_certain && options.rows_after_header == 0).and_then(|first| {
         let line = &bytes[first.range.clone()];
         HeaderLine::new(&line[..=line.iter().rposition(|byte| !matches!(byte, b'\n' | b'\r'))?])
     });

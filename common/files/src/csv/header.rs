@@ -52,8 +52,10 @@ pub(super) enum First {
     Header,
     /// Strings above strings: nothing speaks for a header or against it.
     Unknown,
-    /// A header with numbers, or with a name that recurs below it, which may be a row all the same.
+    /// A header with values, which may be a row all the same.
     Doubtful,
+    /// It fits the rows below it, but has the pattern of a header too.
+    Ambiguous,
     Row,
 }
 
@@ -89,23 +91,28 @@ pub(super) fn first_record(sample: &Sample) -> First {
     // A few numbers show no pattern: `0,1` and `Ann,1` are more likely rows.
     let has_pattern = first.fields.len() > 2 && numbers.len() > 1;
     let is_series = has_series(first) && (has_pattern || apart == numbers.len()) && !next.is_some_and(has_series);
+    let is_calendar = has_successive_years(first) && !next.is_some_and(has_successive_years);
     let is_like_rows = match next {
         Some(_) => typed > 0 || (recurring > 2 && recurring * 2 > first.fields.len()),
         None => sample.rest().is_empty() && first.filled().any(is_value),
     };
-    if has_index || has_name {
-        // pandas numbers the columns that have no names.
-        let is_numbered = (has_index || numbers.len() > 1)
-            && !numbers.is_empty()
-            && numbers.iter().zip(0_u32..).all(|(number, position)| *number == f64::from(position));
+    // pandas numbers the columns that have no names.
+    let is_numbered = (has_index || numbers.len() > 1)
+        && !numbers.is_empty()
+        && numbers.iter().zip(0_u32..).all(|(number, position)| *number == f64::from(position));
+    if has_name {
         let is_header = typed == 0 || is_pivot || is_numbered || has_series(first);
         if is_header && !has_boolean { First::Header } else { First::Doubtful }
-    } else if has_placeholder && numbers.len() > 1 && numbers.is_sorted_by(|a, b| a < b) {
-        // Classes, as in `1,2,3,>3`.
-        First::Doubtful
-    } else if is_like_rows && !is_series && !(is_pivot && has_pattern && next.is_some()) {
-        First::Row
-    } else if recurring > 0 || first.filled().filter_map(kind).any(|kind| kind != Kind::Text) {
+    } else if has_index {
+        if (typed == 0 || is_numbered) && !has_boolean { First::Header } else { First::Ambiguous }
+    } else if is_like_rows {
+        // As in `1,2,3,>3`.
+        let has_classes = has_placeholder && numbers.len() > 1 && numbers.is_sorted_by(|a, b| a < b);
+        let has_names = has_classes || is_series || is_calendar || (is_pivot && has_pattern && next.is_some());
+        if has_names { First::Ambiguous } else { First::Row }
+    } else if recurring > 0 {
+        First::Ambiguous
+    } else if first.filled().filter_map(kind).any(|kind| kind != Kind::Text) {
         First::Doubtful
     } else {
         First::Unknown
@@ -167,6 +174,12 @@ fn ascends(record: &Record) -> bool {
     let names = record.filled().skip_while(|name| kind(name) == Some(Kind::Text));
     let numbers: Vec<f64> = names.map(|name| name.parse().ok()).collect::<Option<_>>().unwrap_or_default();
     record.fields.len() > 1 && !numbers.is_empty() && numbers.is_sorted_by(|a, b| a < b)
+}
+
+/// As in `item,2023,2024`.
+fn has_successive_years(record: &Record) -> bool {
+    let years: Vec<i32> = record.filled().filter(|name| is_year(name)).filter_map(|name| name.parse().ok()).collect();
+    years.len() > 1 && years.array_windows().all(|[year, next]| year.abs_diff(*next) == 1)
 }
 
 /// Numbered columns, as in `0,1,2` or `age,10,20,30`.

@@ -104,8 +104,7 @@ impl Names {
         });
         let Some((_, start)) = found else { return Ok(()) };
         let message = format!(
-            "this line has the header's names in another order or spelling; load the parts of the file as files of \
-             their own, or {}",
+            "this line has the first line's names again; load the parts of the file as files of their own, or {}",
             or_row()
         );
         Err(Fault::new(*start, message))
@@ -140,7 +139,7 @@ impl Tally {
 /// Empty lines, and the record that follows them.
 struct Gap {
     line: u64,
-    /// With its line. Captions, which have one value, are passed over.
+    /// With its line. Captions, which have one value, are skipped.
     next: Option<(u64, Vec<u8>)>,
 }
 
