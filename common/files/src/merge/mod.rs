@@ -129,7 +129,13 @@ impl Merger {
             constants.extend(value.clone().map(|value| (index, value)));
             match value {
                 _ if !inferred => self.present[index] = true,
-                Some(value) => self.columns[index].add_directory(file, value),
+                Some(value) => {
+                    self.columns[index].add_directory(file, value);
+                    // Only a string can be empty. A table that has numbers there keeps reading it as NULL.
+                    if value.is_empty() && matches!(self.wanted, Columns::Inferred { stored: None, .. }) {
+                        self.columns[index].keep_text();
+                    }
+                }
                 None => {}
             }
         }

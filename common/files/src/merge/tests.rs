@@ -100,6 +100,15 @@ fn given_columns_are_those_that_the_files_have() {
 }
 
 #[test]
+fn an_empty_directory_value_makes_a_new_column_a_string() {
+    let files = [("k=7/a", vec![text("id", "1")]), ("k=/b", vec![text("id", "2")])];
+    let found = merged(inferred(&[], &[]), &files).unwrap();
+    assert!(found[1].data_type().is_string(), "{found:?}");
+    let stored = [("id", Int64), ("k", Int64)];
+    assert_eq!(merged(inferred(&[], &stored), &files).unwrap(), fields(&stored));
+}
+
+#[test]
 fn without_a_header_the_number_of_columns_must_match() {
     let columns = [text("column_1", "1"), text("column_2", "2"), text("column_3", "3")];
     let mut merger = Merger::new(Columns::copied(fields(&[("k", Int64), ("v", Int64)]), true), true);
