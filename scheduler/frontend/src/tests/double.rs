@@ -207,7 +207,7 @@ impl Double {
 }
 
 fn unsupported<'a, T: 'a>(what: &'static str) -> BoxFuture<'a, Result<T>> {
-    Box::pin(async move { Err(Error::unsupported(format!("{what} are not offered here"))) })
+    Box::pin(async move { Err(Error::unsupported(format!("{what} are not supported here"))) })
 }
 
 impl Service for Double {
