@@ -1,6 +1,5 @@
 //! Positions of the errors that do not come from the binder alone.
 use ancho_core::{
-    dialect::SqlDialect,
     error::{Condition, Culprit, Error, ErrorKind, Result},
     sql_text::{Kind, Text, Verb, position_of, significant, skip_comments},
 };
@@ -85,9 +84,8 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
     at_offset(error, sql, at)
 }
 
-/// Only PostgreSQL's dialect has a SQLSTATE for each kind of missing object.
 fn is_missing(error: &Error, object: Condition) -> bool {
-    error.kind == ErrorKind::NotFound && SqlDialect::PostgreSql.reported(error.clone()).has_condition(object)
+    error.kind == ErrorKind::NotFound && error.has_condition(object)
 }
 
 /// Where the name that a definition gives begins, if it has a schema.

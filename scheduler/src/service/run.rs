@@ -158,8 +158,7 @@ impl Run {
 
     /// Notes the outcome. A statement that is refused or stopped ends its transaction, as any failure does.
     pub(super) async fn end<T>(self, outcome: Result<T>) -> Result<T> {
-        let outcome =
-            outcome.map_err(|error| self.statement.dialect().reported(self.statement.hide_partition_keys(error)));
+        let outcome = outcome.map_err(|error| self.statement.hide_partition_keys(error));
         self.note(outcome.as_ref().err());
         if outcome.is_err() && self.entry.keeps_running() {
             // A stopped statement's request for a lock is dropped elsewhere, and must leave the queue before the answer.

@@ -157,7 +157,7 @@ fn check_droppable(state: &ClusterState, names: &[TableName], if_exists: bool) -
     for name in names.iter().filter(|name| state.awaited(name).is_none()) {
         if !state.has_relation(name) && state.sequence_named(name).is_some() {
             let error = Error::not_found(format!("{name} is a sequence, not a table; use DROP SEQUENCE"));
-            return Err(error.in_postgresql(ancho_core::error::Condition::WrongObjectType));
+            return Err(error.with(ancho_core::error::Condition::WrongObjectType));
         }
         if !if_exists || state.has_relation(name) {
             existing(state, name)?;

@@ -240,7 +240,7 @@ fn primary_key(constraints: &datafusion::common::Constraints, schema: &SchemaRef
                 return Err(Error::invalid(
                     "a table has one primary key; for several columns write PRIMARY KEY (a, b)",
                 )
-                .in_postgresql(Condition::BadDefinition));
+                .with(Condition::BadDefinition));
             }
             key = columns;
         }

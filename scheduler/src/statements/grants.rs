@@ -239,7 +239,7 @@ impl GrantStatement {
             Some(name) => Err(Error::not_found(format!(
                 "user {name} does not exist; grants go to users and roles made with CREATE USER and CREATE ROLE"
             ))
-            .in_postgresql(Condition::UnknownObject)),
+            .with(Condition::UnknownObject)),
             None => Ok(users),
         }
     }
@@ -381,7 +381,7 @@ impl GrantStatement {
         }
         if let Some(privilege) = named.and_then(|named| named.difference(&possible).next()) {
             return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name()))
-                .in_postgresql(Condition::BadGrant));
+                .with(Condition::BadGrant));
         }
         let privileges = named.cloned().unwrap_or(possible);
         Ok(GrantChange { revoke: self.revoke, privileges, objects, users })
@@ -429,7 +429,7 @@ impl Defaults {
 }
 
 fn no_schema(name: &str) -> Error {
-    Error::not_found(format!("schema {name} does not exist")).in_postgresql(Condition::UnknownSchema)
+    Error::not_found(format!("schema {name} does not exist")).with(Condition::UnknownSchema)
 }
 
 /// Whether the objects are sequences, which `ON TABLE` may name too.
@@ -466,7 +466,7 @@ fn unsupported(text: &Text) -> Option<Error> {
                 .then_some("the privileges REFERENCES and TRIGGER are not supported; nothing needs them")
         }
     })?;
-    Some(Error::invalid(why).in_postgresql(Condition::NotSupported))
+    Some(Error::invalid(why).with(Condition::NotSupported))
 }
 
 /// Whether a statement that begins with `ALTER` is `ALTER DEFAULT PRIVILEGES`.
@@ -487,8 +487,7 @@ pub(super) fn show_grants(text: &Text) -> Result<String> {
 }
 
 fn parsed<T>(text: &Text, read: impl FnOnce(&mut Parser<'_>) -> Result<T, ParserError>) -> Result<T> {
-    let invalid =
-        |error: ParserError| Error::invalid(error.to_string()).with_parser_position().in_postgresql(Condition::Syntax);
+    let invalid = |error: ParserError| Error::invalid(error.to_string()).with_parser_position().with(Condition::Syntax);
     after_keywords(text, |parser| {
         let statement = read(parser).map_err(invalid)?;
         while parser.consume_token(&Token::SemiColon) {}

@@ -232,7 +232,7 @@ fn existing<'a>(state: &'a ClusterState, name: &TableName) -> Result<&'a Table> 
     match state.table(name) {
         Some(table) if table.is_materialized_view() => Ok(table.as_ref()),
         _ if state.has_relation(name) => {
-            Err(Error::invalid(format!("{name} is not a materialized view")).in_postgresql(Condition::WrongObjectType))
+            Err(Error::invalid(format!("{name} is not a materialized view")).with(Condition::WrongObjectType))
         }
         _ => Err(Error::not_found(format!("materialized view {name} does not exist"))),
     }

@@ -213,7 +213,7 @@ impl StatementContext {
         } else if may_be_catalog && name == CATALOG {
             self.store_setting("schema", None, false)
         } else {
-            Err(Error::not_found(format!("schema {name} does not exist")).in_postgresql(Condition::UnknownSchema))
+            Err(Error::not_found(format!("schema {name} does not exist")).with(Condition::UnknownSchema))
         }
     }
 }

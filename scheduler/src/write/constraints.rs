@@ -54,7 +54,7 @@ async fn conditions(
     let (mut violations, mut conditions) = (Vec::new(), Vec::new());
     for (name, constraint) in constraints {
         if let ConstraintKind::Check(condition) = constraint.kind() {
-            let error = dialect.reported(check_violation(table, name, condition, constraint));
+            let error = check_violation(table, name, condition, constraint);
             // Another SQLSTATE than that of a `CHECK` reaches the tasks in the error's mark.
             violations.push(if error.has_condition(Condition::CheckViolation) {
                 error.message
@@ -279,17 +279,10 @@ impl Guard {
 
 fn check_violation(table: &Table, name: &str, condition: &str, constraint: &Constraint) -> Error {
     let condition = SqlDialect::of_stored(condition).1;
-    let error = Error::invalid(format!(
-        "a row of table {} violates constraint {name}: CHECK ({condition})",
-        table.name.shown()
-    ))
-    .with(Condition::CheckViolation);
     // `SET NOT NULL` is stored as such a `CHECK`.
-    if name.ends_with("_not_null") && constraint.rejects_null() {
-        error.in_postgresql(Condition::NotNull)
-    } else {
-        error
-    }
+    let is_not_null = name.ends_with("_not_null") && constraint.rejects_null();
+    Error::invalid(format!("a row of table {} violates constraint {name}: CHECK ({condition})", table.name.shown()))
+        .with(if is_not_null { Condition::NotNull } else { Condition::CheckViolation })
 }
 
 /// The first of `rows` has the value that is repeated.

@@ -159,7 +159,7 @@ fn of_draw(error: Error, sequence: &FoundSequence) -> Error {
             };
             let end = if increment > 0 { max } else { min };
             Error::out_of_range(format!("{what} reached the end of its sequence ({end})"))
-                .in_postgresql(Condition::SequenceLimit)
+                .with(Condition::SequenceLimit)
         }
         _ => error,
     }

@@ -9,7 +9,6 @@ mod calls;
 mod condition;
 mod culprit;
 mod details;
-mod dialects;
 mod engine;
 mod panics;
 mod spelling;
@@ -252,17 +251,17 @@ impl Error {
         Some(Self { condition: Condition::of_sqlstate(state, kind), details, ..Self::new(kind, message) })
     }
 
-    /// The same error with this condition in both dialects. One with the SQLSTATE of the error's kind counts as none.
+    /// The same error with this condition. One with the SQLSTATE of the error's kind counts as none.
     #[must_use]
     pub fn with(self, condition: Condition) -> Self {
         let condition = Some(condition).filter(|condition| condition.sqlstate() != self.kind.sqlstate());
-        Self { condition, ..self.into_ancho() }
+        Self { condition, ..self }
     }
 
-    /// The same error with the SQLSTATE of its kind in both dialects.
+    /// The same error with the SQLSTATE of its kind.
     #[must_use]
     pub fn without_condition(self) -> Self {
-        Self { condition: None, ..self.into_ancho() }
+        Self { condition: None, ..self }
     }
 
     /// Whether it has this condition.

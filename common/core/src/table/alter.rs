@@ -150,13 +150,13 @@ impl ColumnChange {
 fn find(schema: &Schema, name: &str) -> Result<usize> {
     schema
         .index_of(name)
-        .map_err(|_| Error::not_found(format!("column {name} does not exist")).in_postgresql(Condition::UnknownColumn))
+        .map_err(|_| Error::not_found(format!("column {name} does not exist")).with(Condition::UnknownColumn))
 }
 
 fn exists(name: &str) -> Error {
     Error::already_exists(format!("column {name} exists; choose another name"))
         .naming(&name)
-        .in_postgresql(Condition::DuplicateColumn)
+        .with(Condition::DuplicateColumn)
 }
 
 /// Whether every value of type `from` keeps its meaning, its order and its equality as type `to`. Finer units of a timestamp

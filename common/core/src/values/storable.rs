@@ -52,7 +52,7 @@ fn check_field(field: &Field, path: &str) -> Result<()> {
     if let Some(instead) = unstorable(field).map(advice) {
         let error = Error::invalid(format!("column {path}: type {} cannot be stored: {instead}", field.data_type()));
         let is_interval = matches!(field.data_type(), DataType::Interval(_));
-        return Err(if is_interval { error.in_postgresql(Condition::NotSupported) } else { error });
+        return Err(if is_interval { error.with(Condition::NotSupported) } else { error });
     }
     match field.data_type() {
         DataType::Struct(fields) => check_names(fields, &format!("{path}.")),

@@ -317,7 +317,7 @@ mod tests {
             assert_eq!(TextType::Uuid.parse(text).unwrap(), normal);
         }
         for text in ["", "a0eebc99", "g0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "é0eebc99-9c0b-4ef8-bb6d-6bb9bd380a1"] {
-            assert_eq!(TextType::Uuid.parse(text).unwrap_err().sqlstate(), "22018", "{text}");
+            assert_eq!(TextType::Uuid.parse(text).unwrap_err().sqlstate(), "22P02", "{text}");
         }
     }
 
@@ -328,7 +328,7 @@ mod tests {
             assert_eq!(TextType::Json.parse(&text).unwrap(), text);
         }
         for text in ["", "{a: 1}", "1 2", "[1,]", "NaN"] {
-            assert_eq!(TextType::Json.parse(text).unwrap_err().sqlstate(), "22018", "{text}");
+            assert_eq!(TextType::Json.parse(text).unwrap_err().sqlstate(), "22P02", "{text}");
         }
         assert_eq!(TextType::Json.parse(&nested(MAX_JSON_DEPTH + 1)).unwrap_err().sqlstate(), "54000");
     }

@@ -52,8 +52,8 @@ impl ClusterState {
     /// tried on a copy of the state to learn them.
     pub(crate) fn explain_refusal(&self, command: Command, refusal: Refusal) -> Error {
         match self.clone().execute(command, 0) {
-            Err(original) => Error::from(refusal).restored_from(&original),
-            Ok(_) => refusal.into(),
+            Err(original) if original.message == refusal.message => original,
+            _ => refusal.into(),
         }
     }
 

@@ -55,7 +55,7 @@ impl ClusterState {
         if let Some(user) =
             users.iter().find(|user| *user != EVERYONE && self.user(user).is_none() && !self.is_subject(user))
         {
-            return Err(Error::not_found(format!("user {user} does not exist")).in_postgresql(Condition::UnknownObject));
+            return Err(Error::not_found(format!("user {user} does not exist")).with(Condition::UnknownObject));
         }
         let readers = &mut self.accounts.file_readers;
         match revoke {

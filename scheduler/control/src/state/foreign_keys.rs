@@ -51,7 +51,7 @@ impl ClusterState {
         if self.foreign_keys(id).any(|(other, ..)| *other == name) || table.constraints()?.named.contains_key(&name) {
             return Err(Error::already_exists(format!("constraint {name} of table {} already exists", table.name))
                 .naming(&name)
-                .in_postgresql(Condition::DuplicateObject));
+                .with(Condition::DuplicateObject));
         }
         if self.foreign_keys(id).count() >= MAX_PER_TABLE {
             return Err(Error::invalid(format!("a table may have {MAX_PER_TABLE} foreign keys")));

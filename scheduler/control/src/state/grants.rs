@@ -187,7 +187,7 @@ impl ClusterState {
     pub(super) fn change_grants(&mut self, change: &GrantChange) -> Applied {
         let GrantChange { revoke, privileges, objects, users } = change;
         if let Some(user) = users.iter().find(|user| !self.takes_grants(user)) {
-            return Err(Error::not_found(format!("user {user} does not exist")).in_postgresql(Condition::UnknownObject));
+            return Err(Error::not_found(format!("user {user} does not exist")).with(Condition::UnknownObject));
         }
         let exists = |object: &Securable| if *revoke { self.can_revoke_on(object) } else { self.has_securable(object) };
         if let Some(object) = objects.iter().find(|object| !exists(object)) {

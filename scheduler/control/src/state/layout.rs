@@ -72,7 +72,7 @@ pub(super) fn check_option_column(
 ) -> Result<(), Error> {
     let place = || format!("table {table}: {option} names column {column:?}, which");
     match schema.field_with_name(column) {
-        Err(_) => Err(Error::invalid(format!("{} does not exist", place())).in_postgresql(Condition::UnknownColumn)),
+        Err(_) => Err(Error::invalid(format!("{} does not exist", place())).with(Condition::UnknownColumn)),
         Ok(field) if !fits(field.data_type()) => {
             let is_interval = matches!(field.data_type(), DataType::Interval(_));
             let instead = if is_interval { "intervals are not supported there" } else { instead };

@@ -59,7 +59,7 @@ impl Table {
         if self.dataset.as_ref().is_some_and(|dataset| dataset.from == "view") || self.is_materialized_view() {
             let text =
                 format!("{} is a materialized view and is read-only; change the tables that it reads", self.name);
-            return Error::unsupported(text).in_postgresql(ancho_core::error::Condition::WrongObjectType);
+            return Error::unsupported(text).with(ancho_core::error::Condition::WrongObjectType);
         }
         Error::unsupported(format!(
             "dataset {} has `access: read` and is read-only; apply it with `access: read_write` to write to it",

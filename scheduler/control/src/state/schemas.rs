@@ -247,7 +247,7 @@ impl ClusterState {
         if self.has_schema(&name) {
             let exists = Error::already_exists(format!("schema {name} already exists"))
                 .naming(&name)
-                .in_postgresql(Condition::DuplicateSchema);
+                .with(Condition::DuplicateSchema);
             return if if_not_exists { Ok(()) } else { Err(exists) };
         }
         if self.objects.schemas.len() >= MAX_SCHEMAS {
@@ -283,7 +283,7 @@ impl ClusterState {
                 "schema {} is not empty: it contains {}; drop what it contains, or add CASCADE",
                 first.schema, first.table
             ))
-            .in_postgresql(Condition::HasDependents));
+            .with(Condition::HasDependents));
         }
         for table in tables.iter().filter(|table| table.dataset.is_some()) {
             self.check_delivered(table.id, "dropped")?;
@@ -329,7 +329,7 @@ impl ClusterState {
 }
 
 pub(super) fn no_schema(name: &str) -> Error {
-    Error::not_found(format!("schema {name} does not exist")).in_postgresql(Condition::UnknownSchema)
+    Error::not_found(format!("schema {name} does not exist")).with(Condition::UnknownSchema)
 }
 
 /// A temporary table or view stays in its schema, and no other enters it.

@@ -307,7 +307,7 @@ impl ClusterState {
                 true => Ok(Outcome::Done),
                 false => Err(Error::already_exists(format!("user {name} already exists"))
                     .naming(&name)
-                    .in_postgresql(Condition::DuplicateObject)),
+                    .with(Condition::DuplicateObject)),
             };
         }
         if self.accounts.users.len() >= MAX_USERS {
@@ -432,7 +432,7 @@ pub(super) fn check_not_built_in(name: &str) -> Result<()> {
 }
 
 pub(super) fn no_user(name: &str) -> Error {
-    Error::not_found(format!("user {name} does not exist")).in_postgresql(Condition::UnknownObject)
+    Error::not_found(format!("user {name} does not exist")).with(Condition::UnknownObject)
 }
 
 #[cfg(test)]

@@ -76,9 +76,9 @@ impl ClusterState {
         self.view(name).ok_or_else(|| match self.has_relation(name) {
             true if self.is_materialized_view(name) => {
                 Error::invalid(format!("{name} is a materialized view; write MATERIALIZED VIEW"))
-                    .in_postgresql(Condition::WrongObjectType)
+                    .with(Condition::WrongObjectType)
             }
-            true => Error::invalid(format!("{name} is a table, not a view")).in_postgresql(Condition::WrongObjectType),
+            true => Error::invalid(format!("{name} is a table, not a view")).with(Condition::WrongObjectType),
             false => Error::not_found(format!("view {name} does not exist")),
         })
     }
@@ -144,7 +144,7 @@ impl ClusterState {
             None => Ok(()),
             Some(_) => Err(Error::invalid(format!(
                 "{name} is a view, not a table; views are read-only, and changed by CREATE OR REPLACE, ALTER and DROP VIEW"
-            )).in_postgresql(Condition::WrongObjectType)),
+            )).with(Condition::WrongObjectType)),
         }
     }
 
@@ -223,7 +223,7 @@ impl ClusterState {
         if self.awaited(name).is_some() || self.tables.values().any(|table| table.name == *name) {
             let error = Error::already_exists(format!("table {name} exists; drop it first, or choose another name"))
                 .naming(&name);
-            return Err(if may_replace { error.in_postgresql(Condition::WrongObjectType) } else { error });
+            return Err(if may_replace { error.with(Condition::WrongObjectType) } else { error });
         }
         if !may_replace && self.view(name).is_some() {
             return Err(

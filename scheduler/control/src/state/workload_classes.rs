@@ -142,7 +142,7 @@ impl Classes {
         if self.has(name) {
             return Ok(());
         }
-        Err(Error::not_found(format!("workload class {name} does not exist")).in_postgresql(Condition::UnknownObject))
+        Err(Error::not_found(format!("workload class {name} does not exist")).with(Condition::UnknownObject))
     }
 
     fn create(
@@ -155,7 +155,7 @@ impl Classes {
         check_name("a workload class", &name)?;
         if self.has(&name) {
             let error = Error::already_exists(format!("workload class {name} already exists")).naming(&name);
-            return if if_not_exists { Ok(()) } else { Err(error.in_postgresql(Condition::DuplicateObject)) };
+            return if if_not_exists { Ok(()) } else { Err(error.with(Condition::DuplicateObject)) };
         }
         if self.options.keys().filter(|name| built_in(name).is_none()).count() >= MAX_CLASSES {
             return Err(Error::invalid(format!("at most {MAX_CLASSES} workload classes can be created")));

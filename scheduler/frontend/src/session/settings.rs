@@ -268,7 +268,7 @@ impl Settings {
         let of_postgresql = || postgresql::find(&wanted.to_ascii_lowercase()).map(|parameter| parameter.name);
         Self::names().find(|known| known.eq_ignore_ascii_case(wanted)).or_else(of_postgresql).ok_or_else(|| {
             Error::invalid(format!("unknown setting {name:?}; try one of {}", VARIABLE.join(", ")))
-                .in_postgresql(Condition::UnknownObject)
+                .with(Condition::UnknownObject)
         })
     }
 
@@ -280,7 +280,7 @@ impl Settings {
         if let Some(custom) = Self::custom(name) {
             return self.other(&custom).map(str::to_owned).ok_or_else(|| {
                 Error::invalid(format!("unknown setting {name:?}; this session has not set it"))
-                    .in_postgresql(Condition::UnknownObject)
+                    .with(Condition::UnknownObject)
             });
         }
         let name = Self::canonical(name)?;
@@ -338,7 +338,7 @@ impl Settings {
         }
         let bad = |expected: &str| {
             Error::invalid(format!("invalid value {:?} for {name}; expected {expected}", value.unwrap_or_default()))
-                .in_postgresql(Condition::BadArgument)
+                .with(Condition::BadArgument)
         };
         let timeout = || {
             let expected = "milliseconds or a duration such as '30s' or '5min', of at most 24 days";
@@ -450,7 +450,7 @@ fn check_fixed(name: &str, value: &str) -> Result<()> {
     match FIXED.iter().find(|fixed| fixed.0 == name) {
         Some((_, actual, same)) if !is_given(actual) && !same.iter().copied().any(is_given) => {
             let error = Error::unsupported(format!("{name} = {value:?} is not supported; it is always '{actual}'"));
-            Err(if is_read_only(name) { error.in_postgresql(Condition::ReadOnlySetting) } else { error })
+            Err(if is_read_only(name) { error.with(Condition::ReadOnlySetting) } else { error })
         }
         _ => Ok(()),
     }

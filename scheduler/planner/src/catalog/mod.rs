@@ -126,7 +126,7 @@ pub fn table_name(reference: &TableReference) -> CommonResult<TableName> {
             reference.table()
         ))),
         Some(schema) if is_internal_schema(schema) => {
-            Err(Error::not_found(format!("schema {schema} does not exist")).in_postgresql(Condition::UnknownSchema))
+            Err(Error::not_found(format!("schema {schema} does not exist")).with(Condition::UnknownSchema))
         }
         Some(schema) => Ok(TableName { schema: schema.to_owned(), table: reference.table().to_owned() }),
     }

@@ -376,6 +376,5 @@ fn of_call(call: &mut Function) -> Result<()> {
         _ => return Ok(()),
     };
     Err(Error::invalid(format!("{name} is not an aggregate function, and takes no {misplaced}"))
-        .with(Condition::Syntax)
-        .in_postgresql(Condition::WrongObjectType))
+        .with(Condition::WrongObjectType))
 }

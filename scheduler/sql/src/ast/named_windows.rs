@@ -23,11 +23,9 @@ pub(crate) fn defined(select: &Select) -> Result<Windows> {
 }
 
 pub(crate) fn named<'a>(name: &Ident, windows: &'a Windows) -> Result<&'a WindowSpec> {
-    windows.get(&folded(name)).ok_or_else(|| {
-        Error::invalid(format!("window {name} is not defined"))
-            .with(Condition::Syntax)
-            .in_postgresql(Condition::UnknownObject)
-    })
+    windows
+        .get(&folded(name))
+        .ok_or_else(|| Error::invalid(format!("window {name} is not defined")).with(Condition::UnknownObject))
 }
 
 /// A window with the `PARTITION BY` and `ORDER BY` of the one that it names.

@@ -26,7 +26,7 @@ use datafusion::{
 use super::{
     Binder,
     calls::arguments_of,
-    error::{Result, invalid, invalid_in_postgresql, unsupported},
+    error::{Result, invalid, unsupported},
     expr::{has, is_aggregate, is_window, misplaced_window},
     order::{is_position, sort_key},
     scope::{Scope, table_name},
@@ -143,7 +143,7 @@ impl Binder<'_> {
         if parts().any(|part| has(part, is_window)) {
             return misplaced_window("an aggregate");
         } else if parts().any(|part| has(part, is_aggregate)) {
-            return invalid_in_postgresql(Condition::Grouping, "aggregate function calls cannot be nested");
+            return invalid(Condition::Grouping, "aggregate function calls cannot be nested");
         } else if let Some(statement) = scope.change {
             let message = format!("aggregate functions are not allowed in {statement}; use a subquery");
             return invalid(Condition::Grouping, message);

@@ -203,8 +203,12 @@ impl Binder<'_> {
         let lacks_over = session.window_functions().contains_key(name);
         let advice = if lacks_over { Some("; a window function needs OVER".to_owned()) } else { advice };
         let message = format!("function {name} does not exist{}", advice.unwrap_or_default());
-        let error = Error::invalid(message).with(Condition::UnknownFunction);
-        if lacks_over { error.in_postgresql(Condition::WrongObjectType) } else { error.naming(&name) }
+        let error = Error::invalid(message);
+        if lacks_over {
+            error.with(Condition::WrongObjectType)
+        } else {
+            error.with(Condition::UnknownFunction).naming(&name)
+        }
     }
 
     /// The body of a function, with the arguments in place of its parameters.

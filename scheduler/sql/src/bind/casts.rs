@@ -248,10 +248,10 @@ impl Binder<'_> {
             }
             _ => {
                 let message = format!("type {written} does not exist, or is not supported");
-                let error = Error::invalid(message).with(Condition::UnknownObject);
-                let is_interval = matches!(written, Sql::Interval { .. });
-                let error =
-                    if is_interval { error.in_postgresql(Condition::NotSupported) } else { error.naming(&written) };
+                let error = match written {
+                    Sql::Interval { .. } => Error::invalid(message).with(Condition::NotSupported),
+                    _ => Error::invalid(message).with(Condition::UnknownObject).naming(&written),
+                };
                 return Err(error).at(|| if let Sql::Custom(name, _) = written { name.span() } else { Span::empty() });
             }
         };

@@ -68,11 +68,6 @@ pub(super) fn invalid<T>(condition: Condition, message: impl Into<String>) -> Re
     Err(Error::invalid(message).with(condition).into())
 }
 
-/// For an error that has no condition in the dialect `ancho`.
-pub(super) fn invalid_in_postgresql<T>(condition: Condition, message: impl Into<String>) -> Result<T> {
-    Err(Error::invalid(message).in_postgresql(condition).into())
-}
-
 pub(super) fn unsupported<T>(what: impl Display) -> Result<T> {
     Err(Error::unsupported(format!("{what} is not supported")).into())
 }

@@ -358,7 +358,7 @@ pub(super) fn is_unnest(expr: &Expr) -> bool {
 
 pub(super) fn misplaced_window<T>(clause: &str) -> Result<T> {
     let message = format!("window functions are not allowed in {clause}; use QUALIFY or a subquery");
-    Err(Error::invalid(message).with(Condition::Grouping).in_postgresql(Condition::Windowing).into())
+    Err(Error::invalid(message).with(Condition::Windowing).into())
 }
 
 impl Bound {

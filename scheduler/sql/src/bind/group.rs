@@ -266,14 +266,7 @@ impl Binder<'_> {
 
     fn key(&mut self, written: &ast::Expr, is_in_set: bool, scope: &Scope<'_>) -> Result<Expr> {
         let item = match unnested(written) {
-            key if is_position(key) => match position(key, "GROUP BY", scope) {
-                // Inside a grouping set, the error has the SQLSTATE of its kind.
-                Err(mut located) if is_in_set => {
-                    located.error = located.error.without_condition();
-                    return Err(located);
-                }
-                at => Some(&scope.outputs[at?]),
-            },
+            key if is_position(key) => Some(&scope.outputs[position(key, "GROUP BY", scope)?]),
             key => by_other_name(key, scope).map(|at| &scope.outputs[at]),
         };
         let bound = match item {

@@ -27,7 +27,7 @@ use datafusion::{
 
 use super::{
     Binder,
-    error::{At, Result, invalid, invalid_in_postgresql, unsupported},
+    error::{At, Result, invalid, unsupported},
     expr::{Bound, has},
     group::Grouping,
     order::Key,
@@ -237,9 +237,9 @@ impl Binder<'_> {
             exact
         };
         match columns.first() {
-            None => Err(Error::invalid(format!("{table} is no table of this FROM"))
-                .in_postgresql(Condition::UnknownTable)
-                .into()),
+            None => {
+                Err(Error::invalid(format!("{table} is no table of this FROM")).with(Condition::UnknownTable).into())
+            }
             Some(first) if columns.iter().any(|own| own.table != first.table) => invalid(
                 Condition::AmbiguousColumn,
                 format!("{table}.* is ambiguous; write its schema, or give the tables aliases"),
@@ -265,7 +265,7 @@ impl Binder<'_> {
         };
         columns.retain(|own| own.reach != Reach::Named);
         if columns.is_empty() {
-            return invalid_in_postgresql(Condition::Syntax, "SELECT * with no tables specified is not valid");
+            return invalid(Condition::Syntax, "SELECT * with no tables specified is not valid");
         }
         let (mut excluded, all) = (HashSet::new(), columns.clone());
         for parts in excluded_names(options) {

@@ -27,7 +27,7 @@ use datafusion::{
 
 use super::{
     Binder,
-    error::{Result, invalid_in_postgresql, unsupported},
+    error::{Result, invalid, unsupported},
     expr::unnested,
     literals::{Numbers, digits_of},
     scope::Scope,
@@ -176,9 +176,7 @@ impl Binder<'_> {
         let is_time = matches!(own, DataType::Interval(_) | DataType::Timestamp(..));
         match op {
             UnaryOperator::Not if comparison_coercion(&own, &DataType::Boolean).is_some() => Ok(not(operand)),
-            UnaryOperator::Not => {
-                invalid_in_postgresql(Condition::TypeMismatch, format!("NOT takes a boolean, not {own}"))
-            }
+            UnaryOperator::Not => invalid(Condition::TypeMismatch, format!("NOT takes a boolean, not {own}")),
             UnaryOperator::Plus if own.is_numeric() || is_time => Ok(operand),
             UnaryOperator::Minus
                 if self.is_postgresql() && matches!(own, DataType::Duration(_)) && is_difference(written) =>
@@ -188,7 +186,7 @@ impl Binder<'_> {
             UnaryOperator::Minus if own.is_null() || is_time || (own.is_numeric() && !own.is_unsigned_integer()) => {
                 Ok(-operand)
             }
-            UnaryOperator::Minus => invalid_in_postgresql(
+            UnaryOperator::Minus => invalid(
                 Condition::UnknownFunction,
                 format!("the sign - takes a signed number, an interval or a timestamp, not {own}"),
             ),

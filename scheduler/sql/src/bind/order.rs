@@ -18,7 +18,7 @@ use datafusion::{
 
 use super::{
     Binder,
-    error::{At, Result, invalid, invalid_in_postgresql, unsupported},
+    error::{At, Result, invalid, unsupported},
     expr::{has, is_unnest, unnested},
     group::Grouping,
     items::{Taken, projected},
@@ -205,7 +205,7 @@ impl Binder<'_> {
             let missing = if output.is_some() { Vec::new() } else { missing(&sort.expr, &computed)? };
             if is_distinct && !missing.is_empty() {
                 let message = "for SELECT DISTINCT, ORDER BY expressions must appear in the select list";
-                return invalid_in_postgresql(Condition::BadPosition, message).at(|| span);
+                return invalid(Condition::BadPosition, message).at(|| span);
             }
             for value in missing {
                 let is_named = matches!(value, Expr::Column(_)) && taken.take(&value);
@@ -315,7 +315,7 @@ fn matched_keys(on: Vec<Key>, written: &[Key]) -> Result<(Vec<Expr>, Vec<SortExp
             Some(Some(found)) => on.swap(at, at + found),
             Some(None) => {
                 let message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions";
-                return invalid_in_postgresql(Condition::BadPosition, message).at(|| written[at].span);
+                return invalid(Condition::BadPosition, message).at(|| written[at].span);
             }
         }
     }

@@ -22,7 +22,7 @@ use datafusion::{
 
 use super::{
     Binder,
-    error::{At, BindError, Result, invalid, invalid_in_postgresql, unsupported},
+    error::{At, BindError, Result, invalid, unsupported},
     items::Item,
     types::SqlType,
 };
@@ -155,12 +155,12 @@ impl Relation {
         // A client may name only the first columns. The list of an expanded form says how many there must be.
         if names.len() < self.columns.len() && names[0].name.value.starts_with(HIDDEN) {
             let message = format!("the subquery has too many columns: it must have {}", names.len());
-            return invalid_in_postgresql(Condition::Syntax, message);
+            return invalid(Condition::Syntax, message);
         }
         if names.len() > self.columns.len() {
             let (has, given) = (self.columns.len(), names.len());
             let message = format!("the table has {has} columns, but {given} names are given for them");
-            return invalid_in_postgresql(Condition::BadPosition, message).at(|| names[0].name.span);
+            return invalid(Condition::BadPosition, message).at(|| names[0].name.span);
         }
         let others = self.columns[names.len()..].iter().map(|own| own.name.clone());
         let all = names.iter().map(|column| folded(&column.name)).chain(others).collect();

@@ -25,7 +25,7 @@ use datafusion::{
 use super::{
     Binder,
     calls::arguments_of,
-    error::{Result, invalid, invalid_in_postgresql, unsupported},
+    error::{Result, invalid, unsupported},
     expr::{argument, locals},
     query::Role,
     scope::{Relation, Scope, project, table_name},
@@ -384,5 +384,5 @@ impl Binder<'_> {
 }
 
 fn unknown(name: &str) -> Result<Relation> {
-    invalid_in_postgresql(Condition::UnknownFunction, format!("table function '{name}' not found"))
+    invalid(Condition::UnknownFunction, format!("table function '{name}' not found"))
 }

@@ -38,7 +38,7 @@ impl Binder<'_> {
     fn listed_rows(&mut self, list: &ast::Values, role: Role<'_>, outer: Option<&Scope<'_>>) -> Result<Relation> {
         if list.value_keyword {
             let error = Error::unsupported("VALUE is not supported; write VALUES");
-            return Err(error.in_postgresql(Condition::Syntax).into());
+            return Err(error.with(Condition::Syntax).into());
         }
         let written = list.rows.first().map_or(0, |row| row.content.len());
         let targets = if let Role::Rows(all) = role { Some(self.insertion.given(all, written)) } else { None };

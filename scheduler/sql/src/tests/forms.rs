@@ -79,12 +79,7 @@ fn each_form_has_the_rows_of_its_reference() {
                 let mut message = String::new();
                 let actual = rows(&database, sql).await.unwrap_or_else(|BindError { error, span }| {
                     message.clone_from(&error.message);
-                    vec![format!(
-                        "error {} at {}:{}",
-                        dialect.reported(error).sqlstate(),
-                        span.start.line,
-                        span.start.column
-                    )]
+                    vec![format!("error {} at {}:{}", error.sqlstate(), span.start.line, span.start.column)]
                 });
                 if actual != expected {
                     wrong.push(format!("{}: {sql}\n  {actual:?} {message}\n  instead of {expected:?}", dialect.name()));
@@ -128,8 +123,7 @@ fn errors_after_binding_are_located() {
                 database.session.config_mut().set_extension(Arc::new(Sought::of(&error, None).unwrap()));
                 let BindError { error, span } = database.plan(&sql).await.unwrap_err();
                 assert_eq!((span.start.line, span.start.column), (2, column), "{wrong}: {error}");
-                let is_told = dialect.is_postgresql() && !state.is_empty();
-                assert!(!is_told || dialect.reported(error).sqlstate() == state, "{wrong}");
+                assert!(state.is_empty() || error.sqlstate() == state, "{wrong}");
             }
         }
     });

@@ -126,7 +126,7 @@ impl Comparison {
         let described = plan.map_err(Error::from).and_then(|plan| database.describe(&plan));
         let entry = match &described {
             Ok(described) => format!("{:06x}", digest(described) >> 8),
-            Err(error) => dialect.reported(error.clone()).sqlstate().to_owned(),
+            Err(error) => error.sqlstate().to_owned(),
         };
         let at = usize::from(dialect.is_postgresql());
         // A statement may be repeated after its table has changed.

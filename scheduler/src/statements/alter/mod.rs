@@ -125,7 +125,7 @@ impl AlterTable {
         match state.table(&name) {
             None if !self.if_exists && state.view(&name).is_some() => {
                 let text = format!("{name} is a view, not a table; change it with CREATE OR REPLACE VIEW");
-                Err(Error::not_found(text).in_postgresql(Condition::WrongObjectType))
+                Err(Error::not_found(text).with(Condition::WrongObjectType))
             }
             None if !self.if_exists => Err(Error::unknown_table(&name)),
             table => Ok(table),
@@ -164,7 +164,7 @@ impl AlterTable {
         }
         if state.is_materialized_view(&name) {
             let text = format!("{name} is a materialized view; change it with CREATE OR REPLACE MATERIALIZED VIEW");
-            return Err(Error::unsupported(text).in_postgresql(Condition::WrongObjectType));
+            return Err(Error::unsupported(text).with(Condition::WrongObjectType));
         }
         let Some(table) = self.table(&state)? else { return Ok(0) };
         check_stores_rows(table)?;

@@ -290,7 +290,7 @@ impl Plan {
         }
         if let Some(twice) = key.columns.iter().enumerate().find(|(at, name)| key.columns[..*at].contains(name)) {
             let text = format!("the primary key names column {} twice", twice.1);
-            return Err(Error::invalid(text).in_postgresql(Condition::DuplicateColumn));
+            return Err(Error::invalid(text).with(Condition::DuplicateColumn));
         }
         if let Some(name) = key.name.as_ref().filter(|name| !self.has_dropped(name)) {
             check_key_name(state, table, name)?;

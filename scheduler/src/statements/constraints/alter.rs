@@ -52,7 +52,7 @@ impl Edit {
                         "column {column} of table {} is an identity or generated column; use DROP IDENTITY or DROP EXPRESSION",
                         table.name
                     );
-                    return Err(Error::invalid(text).in_postgresql(Condition::Syntax));
+                    return Err(Error::invalid(text).with(Condition::Syntax));
                 }
                 match value {
                     Some(value) => {
@@ -135,7 +135,7 @@ fn generation_after(table: &Table, change: &ColumnChange) -> Result<Generation> 
             table.name
         ));
         let is_drop = matches!(change, ColumnChange::Drop { .. });
-        return Err(if is_drop { error.in_postgresql(Condition::HasDependents) } else { error });
+        return Err(if is_drop { error.with(Condition::HasDependents) } else { error });
     }
     match change {
         ColumnChange::Add { .. } | ColumnChange::List(_) => {}

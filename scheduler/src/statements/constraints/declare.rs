@@ -278,7 +278,7 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
 pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
     Error::already_exists(format!("constraint {name} of table {table} already exists"))
         .naming(&name)
-        .in_postgresql(Condition::DuplicateObject)
+        .with(Condition::DuplicateObject)
 }
 
 /// The stored form of a column's default.

@@ -132,8 +132,7 @@ impl Alteration {
     pub(crate) fn apply(&self, table: &Table, column: &str, change: &mut GenerationChange) -> Result<()> {
         let field = Shape::of(table).column(column)?;
         let refused = |why: &str| {
-            Err(Error::invalid(format!("column {column} of table {} {why}", table.name))
-                .in_postgresql(Condition::WrongState))
+            Err(Error::invalid(format!("column {column} of table {} {why}", table.name)).with(Condition::WrongState))
         };
         let generation = &mut change.generation;
         // A `SERIAL` was an identity before cluster version 4, so it still takes these changes.

@@ -33,8 +33,7 @@ pub(super) fn find<'a>(state: &'a ClusterState, table: &Table, name: &str) -> Re
 }
 
 pub(crate) fn no_constraint(table: &Table, name: &str) -> Error {
-    Error::not_found(format!("constraint {name} of table {} does not exist", table.name))
-        .in_postgresql(Condition::UnknownObject)
+    Error::not_found(format!("constraint {name} of table {} does not exist", table.name)).with(Condition::UnknownObject)
 }
 
 /// Checks that no index or relation of the table's schema has a name, and no constraint of the table.

@@ -62,14 +62,14 @@ pub(super) fn check_value(generation: &Generation, column: &str, insert: Option<
     }
     if generation.expressions.contains_key(column) {
         return Err(Error::invalid(format!("column {column} is a generated column; leave it out or write DEFAULT"))
-            .in_postgresql(Condition::GeneratedAlways));
+            .with(Condition::GeneratedAlways));
     }
     match (generation.identities.get(column).map(|identity| identity.kind), insert) {
         (Some(IdentityKind::Always), None | Some(Overriding::Nothing)) => Err(Error::invalid(format!(
             "column {column} is GENERATED ALWAYS AS IDENTITY; leave it out or write DEFAULT{}",
             if insert.is_some() { ", or add OVERRIDING SYSTEM VALUE" } else { "" }
         ))
-        .in_postgresql(Condition::GeneratedAlways)),
+        .with(Condition::GeneratedAlways)),
         _ => Ok(()),
     }
 }

@@ -400,7 +400,7 @@ fn assign(values: &mut [Option<SqlExpr>], name: &ObjectName, value: &SqlExpr, ta
         None => Ok(()),
         Some(_) => {
             let text = format!("column {} is set twice", table.schema.0.field(index).name());
-            Err(Error::invalid(text).with(Condition::DuplicateColumn).in_postgresql(Condition::Syntax).at(name.span()))
+            Err(Error::invalid(text).with(Condition::Syntax).at(name.span()))
         }
     }
 }

@@ -245,11 +245,11 @@ impl Upsert {
             .with(Condition::BadPosition)
             .at(span);
         Err(match &self.target {
-            Some(ConflictTarget::OnConstraint(_)) => error.in_postgresql(Condition::UnknownObject),
+            Some(ConflictTarget::OnConstraint(_)) => error.with(Condition::UnknownObject),
             Some(ConflictTarget::Columns(columns))
                 if columns.iter().any(|name| index_of(table, &folded(name)).is_err()) =>
             {
-                error.in_postgresql(Condition::UnknownColumn)
+                error.with(Condition::UnknownColumn)
             }
             _ => error,
         })

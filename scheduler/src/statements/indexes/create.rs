@@ -271,7 +271,7 @@ fn method(parser: &mut Parser<'_>) -> Result<String> {
         return Ok(method);
     }
     let error = Error::not_found(format!("access method {method} does not exist"));
-    Err(error.in_postgresql(Condition::UnknownObject).at(written.span))
+    Err(error.with(Condition::UnknownObject).at(written.span))
 }
 
 fn key(parser: &mut Parser<'_>, columns: &mut Vec<Ident>) -> Result<Key> {

@@ -209,7 +209,7 @@ impl IndexChange {
         let state = engine.state().await?;
         let missing = || {
             let error = Error::not_found(format!("index {index} does not exist"));
-            if matches!(self, Self::Drop) { error.in_postgresql(Condition::UnknownObject) } else { error }
+            if matches!(self, Self::Drop) { error.with(Condition::UnknownObject) } else { error }
         };
         let Some(table) = table_of(&state, index) else {
             if engine.dialect().is_postgresql() && state.has_relation(index) {
@@ -304,7 +304,7 @@ fn comment_on_constraint(
         || state.foreign_keys(table.id).any(|(other, ..)| other == name);
     if !exists {
         let error = Error::not_found(format!("constraint {name} of table {} does not exist", table.name));
-        return Err(error.in_postgresql(Condition::UnknownObject));
+        return Err(error.with(Condition::UnknownObject));
     }
     let comments = &mut change.constraints.details.constraint_comments;
     comments.remove(name);

@@ -201,7 +201,7 @@ impl Tuning {
                 if !table.has_index(index) =>
             {
                 let error = Error::not_found(format!("index {index} of table {} does not exist", table.name));
-                Err(error.in_postgresql(Condition::UnknownObject))
+                Err(error.with(Condition::UnknownObject))
             }
             Self::Column(column, _) => check_columns(&table.name, &table.schema.0, std::slice::from_ref(column)),
             Self::Include(included) => check_columns(&table.name, &table.schema.0, &included.columns),

@@ -93,7 +93,7 @@ pub(in crate::statements) fn statement(text: &Text) -> Result<Statement> {
     match (parsed, plain) {
         (Ok(statement), _) => Ok(own_password(statement)),
         (Err(Wrong::Unsupported(why)), _) => Err(Error::unsupported(why)),
-        (Err(Wrong::Expected(_)), Some(Err(error))) => Err(error.in_postgresql(Condition::Syntax)),
+        (Err(Wrong::Expected(_)), Some(Err(error))) => Err(error.with(Condition::Syntax)),
         (Err(Wrong::Expected(what)), _) => {
             Err(Error::invalid(format!("syntax error, expected {what}; write {}", verb.syntax()))
                 .with(Condition::Syntax))

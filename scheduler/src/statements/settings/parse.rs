@@ -190,7 +190,7 @@ fn transaction_modes([isolation, read_only]: [&'static str; 2], mut modes: &[Tok
             let level = LEVELS.into_iter().find_map(|level| Some((level.join(" "), after(named, level)?)));
             let (level, rest) = level.ok_or_else(|| {
                 Error::invalid(format!("unknown isolation level; expected {}", Isolation::EXPECTED))
-                    .in_postgresql(Condition::Syntax)
+                    .with(Condition::Syntax)
             })?;
             settings.push((isolation, level));
             rest

@@ -33,7 +33,7 @@ impl Ctid {
             let (block, offset) = (block.trim().parse::<u32>().ok()?, offset.trim().parse::<u16>().ok()?);
             Some(u64::from(block) * OFFSETS + u64::from(offset.checked_sub(1)?))
         };
-        number().map(Self).ok_or_else(|| Error::invalid("a ctid has the form '(0,1)'").with(Condition::BadText))
+        number().map(Self).ok_or_else(|| Error::invalid("a ctid has the form '(0,1)'").with(Condition::BadCast))
     }
 }
 

@@ -49,15 +49,14 @@ conditions! {
     BadSubstring = "22011": "a substring has a negative length",
     DivisionByZero = "22012": "division by zero",
     BadNtile = "22014": "invalid argument of `ntile`",
-    BadCast = "22018": "a string cannot be cast to the type",
     BadPattern = "2201B": "invalid regular expression",
     BadLogarithm = "2201E": "the logarithm of zero or of a negative number",
     BadPower = "2201F": "a power or square root is undefined",
-    BadLimit = "2201W": "invalid `LIMIT` or `OFFSET`",
+    BadLimit = "2201W": "invalid `LIMIT`",
     BadOffset = "2201X": "invalid `OFFSET`",
     BadEncoding = "22021": "a string from a PostgreSQL client is not UTF-8, or has a zero byte",
     BadArgument = "22023": "invalid argument value",
-    BadText = "22P02": "22018 in the dialect `postgresql`",
+    BadCast = "22P02": "a string cannot be cast to the type",
     BadBinary = "22P03": "a value is not in PostgreSQL's binary form",
     BadCopyData = "22P04": "the data of `COPY … FROM STDIN` is malformed",
     NotNull = "23502": "NULL in a `NOT NULL` column",
@@ -87,7 +86,7 @@ conditions! {
     TypeMismatch = "42804": "type mismatch",
     WrongObjectType = "42809": "a table stands for a view, or a view for a table",
     NoCast = "42846": "no cast between the types",
-    UnknownFunction = "42883": "unknown function, or none for these arguments",
+    UnknownFunction = "42883": "unknown function, or no function or operator for these types",
     GeneratedAlways = "428C9": "a value is given for a generated column",
     ReservedName = "42939": "the name of a role is reserved",
     UnknownTable = "42P01": "a column is qualified by a table that is not in `FROM`",
@@ -118,6 +117,8 @@ conditions! {
 impl Condition {
     /// The condition that a SQLSTATE means in an error of `kind`. The kind's own SQLSTATE means none.
     pub(super) fn of_sqlstate(state: &str, kind: ErrorKind) -> Option<Self> {
+        // Nodes of release 0.3.0 send 22018 for a bad cast.
+        let state = if state == "22018" { Self::BadCast.sqlstate() } else { state };
         Self::ALL.iter().copied().find(|condition| condition.sqlstate() == state && state != kind.sqlstate())
     }
 }
@@ -140,6 +141,11 @@ mod tests {
         assert_eq!(status.message(), "ancho[invalid/55000]: no");
         assert_eq!(status.metadata().get("x-ancho-sqlstate").unwrap().to_str().unwrap(), "55000");
         assert!(Error::from(status).has_condition(Condition::WrongState));
+    }
+
+    #[test]
+    fn a_bad_cast_of_the_last_release_has_the_present_sqlstate() {
+        assert_eq!(Error::from(tonic::Status::invalid_argument("ancho[invalid/22018]: no")).sqlstate(), "22P02");
     }
 
     #[test]

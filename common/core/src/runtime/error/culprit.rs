@@ -67,7 +67,7 @@ impl Error {
         let is_in_text = match self.kind {
             ErrorKind::Invalid | ErrorKind::Unsupported | ErrorKind::OutOfRange => true,
             // A missing table has no condition. It must read like one that authorization hides.
-            ErrorKind::NotFound | ErrorKind::AlreadyExists => self.postgresql_condition().is_some(),
+            ErrorKind::NotFound | ErrorKind::AlreadyExists => self.condition.is_some(),
             _ => false,
         };
         if is_in_text && !self.has_position() { self.at_location(span.start) } else { self }

@@ -7,7 +7,7 @@ use std::{error::Error as StdError, fmt};
 use serde::{Deserialize, Serialize};
 use tonic::{Status, metadata::MetadataValue};
 
-use super::{Condition, Error, causes};
+use super::{Error, causes};
 
 const HEADER: &str = "x-ancho-details-bin";
 /// Header blocks are limited, and a name can have any length. Larger details are not sent.
@@ -26,9 +26,6 @@ pub(super) struct Details {
     pub(super) call: Option<(String, String)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) file: Option<FileFault>,
-    /// Replaces the condition in the dialect `postgresql`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) postgresql: Option<Condition>,
 }
 
 /// What was wrong with a source file.
@@ -138,8 +135,7 @@ mod tests {
         let error = Error::of_call("a", "http://b:1", Status::unavailable("tcp connect error"))
             .naming(&"\"é}]: x")
             .at_position(Some((2, 31)))
-            .with_file_fault(FileFault::Changed)
-            .in_postgresql(Condition::Windowing);
+            .with_file_fault(FileFault::Changed);
         let (status, local) = (Status::from(error.clone()), DataFusionError::from(error.clone()));
         assert_eq!(status.message(), format!("ancho[unavailable]: {}", error.message));
         let remote = DataFusionError::External(local.to_string().into());

@@ -115,10 +115,9 @@ fn of_names(error: &SchemaError, resolved: bool) -> Error {
                 }
                 _ => format!("there are {}", names.join(", ")),
             };
-            let error = Error::invalid(format!("column {name} does not exist here; {advice}"))
-                .with(Condition::UnknownColumn)
-                .naming(&name);
-            if lacks_table(field, valid_fields) { error.in_postgresql(Condition::UnknownTable) } else { error }
+            let condition =
+                if lacks_table(field, valid_fields) { Condition::UnknownTable } else { Condition::UnknownColumn };
+            Error::invalid(format!("column {name} does not exist here; {advice}")).with(condition).naming(&name)
         }
         SchemaError::AmbiguousReference { field } if field.relation.is_some() => {
             let name = field.quoted_flat_name();
@@ -220,12 +219,12 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_qualifier_is_an_unknown_table_in_postgresql_however_many_columns_there_are() {
+    fn a_wrong_qualifier_is_an_unknown_table_however_many_columns_there_are() {
         for (table, column, state) in [("u", "c19", "42P01"), ("t", "c20", "42703")] {
             let valid_fields = (0..20).map(|at| Column::new(Some("t"), format!("c{at}"))).collect();
             let field = Box::new(Column::new(Some(table), column));
             let error = of_names(&SchemaError::FieldNotFound { field, valid_fields }, false);
-            assert_eq!((error.sqlstate(), error.into_postgresql().sqlstate()), ("42703", state));
+            assert_eq!(error.sqlstate(), state);
         }
     }
 

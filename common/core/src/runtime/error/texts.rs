@@ -3,7 +3,6 @@
 //! A pattern names a variant and the start of its message. The libraries write that start themselves; values and
 //! identifiers come later, so they cannot select a pattern. `tests` provokes the real error of each one.
 pub(super) mod parser;
-pub(super) mod postgresql;
 pub(super) mod questions;
 pub(super) mod status;
 pub(super) mod store;
@@ -60,6 +59,11 @@ const PATTERNS: &[(Variant, &str, Meaning)] = &[
     (Variant::Compute,   "Regular expression did not compile",         Worded(wording::bad_regex)),
     (Variant::Execution, "Regular expression did not compile",         Worded(wording::bad_regex)),
     (Variant::Internal,  "failed to call 'regex_match_dyn_scalar' ",   Worded(wording::bad_regex)),
+    (Variant::Execution, "invalid Unicode scalar value",               Invalid(Condition::BadArgument)),
+    (Variant::Plan,      "Step cannot be zero",                        Invalid(Condition::BadArgument)),
+    (Variant::Execution, "negative count not allowed",                 Invalid(Condition::BadSubstring)),
+    (Variant::Execution, "Month value '",                              Invalid(Condition::DateTimeOverflow)),
+    (Variant::Execution, "NTILE requires a positive ",                 Invalid(Condition::BadNtile)),
     // Values that do not fit.
     (Variant::Overflow,  "",                                           Worded(wording::overflow)),
     (Variant::Cast,      "Can't cast value ",                          Worded(wording::too_large)),
@@ -106,14 +110,23 @@ const PATTERNS: &[(Variant, &str, Meaning)] = &[
     // The shape of a statement.
     (Variant::Plan,      "Correlated scalar subquery in the GROUP BY", Invalid(Condition::Grouping)),
     (Variant::Plan,      "LIMIT must be",                              Invalid(Condition::BadLimit)),
-    (Variant::Plan,      "OFFSET must be",                             Invalid(Condition::BadLimit)),
+    (Variant::Plan,      "OFFSET must be",                             Invalid(Condition::BadOffset)),
+    (Variant::Plan,      "Invalid window frame: ",                     Invalid(Condition::Windowing)),
     (Variant::Plan,      "Substring without for/from",                 Worded(wording::substring_without_position)),
     // Types.
+    (Variant::Plan,      "Cannot infer common argument type for comparison ", Invalid(Condition::UnknownFunction)),
+    (Variant::Plan,      "Cannot coerce",                              Invalid(Condition::UnknownFunction)),
+    (Variant::Plan,      "There isn't a common type to coerce ",       Invalid(Condition::UnknownFunction)),
+    (Variant::Plan,      "Can not find compatible types to compare ",  Invalid(Condition::UnknownFunction)),
+    (Variant::Internal,  "Failed to coerce types ",                    Invalid(Condition::UnknownFunction)),
     (Variant::Plan,      "Cannot infer common",                        Invalid(Condition::TypeMismatch)),
-    (Variant::Plan,      "Cannot coerce",                              Invalid(Condition::TypeMismatch)),
+    (Variant::Plan,      "Cannot create filter with non-boolean ",     Invalid(Condition::TypeMismatch)),
+    (Variant::Plan,      "Incompatible inputs for Union",              Invalid(Condition::TypeMismatch)),
+    (Variant::Plan,      "Failed to coerce then ",                     Invalid(Condition::TypeMismatch)),
+    (Variant::Plan,      "Cannot automatically convert ",              Invalid(Condition::TypeMismatch)),
+    (Variant::Execution, "Types don't match ",                         Invalid(Condition::TypeMismatch)),
     (Variant::Plan,      "Cannot get result type for",                 Invalid(Condition::TypeMismatch)),
     (Variant::Plan,      "Join condition must be boolean",             Invalid(Condition::TypeMismatch)),
-    (Variant::Internal,  "Failed to coerce types ",                    Invalid(Condition::TypeMismatch)),
     (Variant::NotImplemented, "Unsupported CAST from",                 Invalid(Condition::NoCast)),
     // What DataFusion does not support, and reports in another variant or as a syntax tree.
     (Variant::NotImplemented, "Physical plan does not support logical expression", Worded(wording::subquery)),

@@ -3,15 +3,13 @@ use std::cell::Cell;
 
 use datafusion::prelude::SessionConfig;
 
-use crate::runtime::error::Error;
-
 /// Whose meaning a statement has where Ancho and PostgreSQL differ.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum SqlDialect {
     /// That of earlier releases.
     #[default]
     Ancho,
-    /// PostgreSQL's values, types, column names and SQLSTATEs.
+    /// PostgreSQL's values, types and column names.
     PostgreSql,
 }
 
@@ -63,12 +61,6 @@ impl SqlDialect {
     #[must_use]
     pub fn is_postgresql(self) -> bool {
         self == Self::PostgreSql
-    }
-
-    /// An error with the SQLSTATE that it has in this dialect.
-    #[must_use]
-    pub fn reported(self, error: Error) -> Error {
-        if self.is_postgresql() { error.into_postgresql() } else { error.into_ancho() }
     }
 
     /// The dialect in which a session binds statements.

@@ -42,20 +42,15 @@ pub(super) fn decode(decoder: Decoder<'_>, element: PgType, values: &[Value<'_>]
     for value in values {
         nodes.push(match (value.as_deref(), decoder.format) {
             (None, _) => Node::Leaf(None),
-            (Some(text), Format::Text) => Node::of(Element::Array(elements(utf8(text)?).map_err(as_bad_text)?)),
+            (Some(text), Format::Text) => Node::of(Element::Array(elements(utf8(text)?)?)),
             (Some(bytes), Format::Binary) => binary(bytes, element).map_err(|cause| decoder.refused(cause))?,
         });
     }
     lists(Decoder { pg_type: element, ..decoder }, nodes)
 }
 
-/// The error of a cast, with the SQLSTATE that PostgreSQL has for it.
-pub(super) fn as_bad_text(error: Error) -> Error {
-    if error.has_condition(Condition::BadCast) { error.with(Condition::BadText) } else { error }
-}
-
 fn lists(decoder: Decoder<'_>, nodes: Vec<Node<'_>>) -> Result<ArrayRef> {
-    let mismatch = || Error::invalid("the array has the wrong number of dimensions").with(Condition::BadText);
+    let mismatch = || Error::invalid("the array has the wrong number of dimensions").with(Condition::BadCast);
     let valid: NullBuffer = nodes.iter().map(|node| matches!(node, Node::Array(_))).collect();
     let (mut lengths, mut items) = (Vec::new(), Vec::new());
     for node in nodes {

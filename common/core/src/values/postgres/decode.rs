@@ -16,8 +16,7 @@ use arrow::{
 };
 
 use super::{
-    Base, Format, PgType,
-    arrays::{self, as_bad_text},
+    Base, Format, PgType, arrays,
     binary::{self, BadValue, Decoded, exactly, take},
 };
 use crate::{
@@ -78,7 +77,7 @@ impl Decoder<'_> {
             Base::Bool | Base::Float4 | Base::Float8 | Base::Numeric => self.parsed(values),
             Base::Bytea => {
                 let texts: ArrayRef = Arc::new(all_utf8(values)?);
-                literals::read(&texts, &DataType::Binary, false, |_, _| None).map_err(as_bad_text)
+                literals::read(&texts, &DataType::Binary, false, |_, _| None)
             }
             Base::Date => self.times::<Date32Type>(values, |text| match infinity::parse(text) {
                 Some(sign) => Some(sign as i32 * i32::MAX),
@@ -142,11 +141,11 @@ impl Decoder<'_> {
                 binary::uuid(bytes, &mut text).map_err(|cause| self.refused(cause))?;
                 Ok(Cow::Owned(text))
             }
-            (Base::Uuid, Format::Text) => TextType::Uuid.parse(utf8(bytes)?).map_err(as_bad_text),
+            (Base::Uuid, Format::Text) => TextType::Uuid.parse(utf8(bytes)?),
             (_, format) => {
                 // Only `jsonb` has this version byte, but a `JSONB` column of the dialect `ancho` is announced as `json`.
                 let text = bytes.strip_prefix(b"\x01").filter(|_| format == Format::Binary).unwrap_or(bytes);
-                TextType::Json.parse(utf8(text)?).map_err(as_bad_text)
+                TextType::Json.parse(utf8(text)?)
             }
         }
     }
@@ -280,7 +279,7 @@ impl Decoder<'_> {
         let condition = match self.pg_type.category() {
             'D' if has_only_numbers => Condition::DateTimeOverflow,
             'D' | 'T' => Condition::BadDateTime,
-            _ => Condition::BadText,
+            _ => Condition::BadCast,
         };
         Error::invalid(format!("{} is not a valid {}", quoted(text), self.pg_type.sql_name(-1))).with(condition)
     }

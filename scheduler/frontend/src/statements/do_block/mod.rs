@@ -109,7 +109,7 @@ impl<'a> Run<'a> {
                         Some("true" | "t" | "1") => return self.steps(steps).await,
                         Some("false" | "f" | "0") | None => {}
                         Some(_) => {
-                            return Err(Error::invalid("the condition of IF is no boolean").with(Condition::BadText));
+                            return Err(Error::invalid("the condition of IF is no boolean").with(Condition::BadCast));
                         }
                     }
                 }

@@ -81,7 +81,7 @@ pub(super) fn resolve(catalog: &Catalog, class: Class, value: &Value) -> Result<
         let missing = |what: &str| format!("{what} {} does not exist", name.chars().take(200).collect::<String>());
         match class {
             Class::Relation => Error::not_found(missing("relation")),
-            Class::Schema => Error::not_found(missing("schema")).in_postgresql(Condition::UnknownSchema),
+            Class::Schema => Error::not_found(missing("schema")).with(Condition::UnknownSchema),
             Class::Type => Error::invalid(missing("type")).naming(&name).with(Condition::UnknownObject),
             Class::Role => Error::invalid(missing("role")).with(Condition::UnknownObject),
             Class::Function => Error::invalid(missing("function")).naming(&name).with(Condition::UnknownFunction),

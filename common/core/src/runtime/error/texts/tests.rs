@@ -27,12 +27,12 @@ const SETUP: &[&str] = &[
 #[rustfmt::skip]
 const STATEMENTS: &[(&str, &str, &str)] = &[
     ("SELECT 1 / (i - 1) FROM t", "22012", "division by zero;"),
-    ("SELECT CAST('to type Int8' AS INT)", "22018", "'to type Int8' cannot be read as Int32"),
-    ("SELECT CAST('x'' to value of Date32 type' AS INT)", "22018", "'x' to value of Date32 type' cannot"),
+    ("SELECT CAST('to type Int8' AS INT)", "22P02", "'to type Int8' cannot be read as Int32"),
+    ("SELECT CAST('x'' to value of Date32 type' AS INT)", "22P02", "'x' to value of Date32 type' cannot"),
     ("SELECT CAST(s AS DATE) FROM t", "22007", "'(' cannot be read as Date32"),
     ("SELECT CAST('\n\nbacktrace: ' AS DATE)", "22007", ""),
-    ("SELECT CAST(s AS BOOLEAN) FROM t", "22018", "'(' cannot be read as Boolean"),
-    ("SELECT arrow_cast(s, 'Decimal128(5, -2)') FROM t", "22018", "cannot cast string to decimal"),
+    ("SELECT CAST(s AS BOOLEAN) FROM t", "22P02", "'(' cannot be read as Boolean"),
+    ("SELECT arrow_cast(s, 'Decimal128(5, -2)') FROM t", "22P02", "cannot cast string to decimal"),
     ("SELECT CAST('a: b' AS TIMESTAMP)", "22007", "'a: b' cannot be read as a timestamp"),
     ("SELECT to_timestamp(s, '%Y') FROM t", "22007", "'(' using format '%Y' cannot be read"),
     ("SELECT CAST(s AS INTERVAL) FROM t", "22007", "invalid input syntax"),
@@ -75,21 +75,35 @@ const STATEMENTS: &[(&str, &str, &str)] = &[
     ("SELECT date_trunc('day', d, 'UTC') FROM t", "42883", "function 'date_trunc' does not take 3 argument(s)"),
     ("SELECT substr(s, d) IS NULL FROM t", "42883", "function 'substr' does not take Date"),
     ("SELECT s ~ 'a{1000}{1000}{1000}' FROM t", "2201B", "regular expression did not compile"),
-    ("SELECT coalesce(d, TRUE) FROM t", "42883", "there is no function coalesce(Date32, Boolean)"),
+    ("SELECT coalesce(d, TRUE) FROM t", "42804", "there is no function coalesce(Date32, Boolean)"),
     ("SELECT atan2(d, d) FROM t", "42883", "there is no function atan2"),
     ("SELECT abs()", "42883", "there is no function abs()"),
     ("SELECT array_append(1, 1)", "42883", "there is no function array_append"),
-    ("SELECT d BETWEEN TRUE AND FALSE FROM t", "42804", "failed to coerce types Date32 and Boolean"),
+    ("SELECT d BETWEEN TRUE AND FALSE FROM t", "42883", "failed to coerce types Date32 and Boolean"),
     ("SELECT CAST(1 AS NOTYPE)", "42704", "type NOTYPE does not exist"),
     ("SELECT $1", "42P02", "placeholder '$1'"),
     ("CREATE TABLE n (a INT, PRIMARY KEY (b))", "42703", "column for primary key"),
     ("SELECT i, i FROM t", "42701", "projections require"),
     ("SELECT count(*) FROM t GROUP BY (SELECT max(u.i) FROM t u WHERE u.i = t.i)", "42803", "correlated scalar"),
     ("SELECT i FROM t LIMIT -1", "2201W", "LIMIT must"),
-    ("SELECT i FROM t OFFSET -1", "2201W", "OFFSET must"),
+    ("SELECT i FROM t OFFSET -1", "2201X", "OFFSET must"),
+    ("SELECT sum(i) OVER (ORDER BY i ROWS BETWEEN UNBOUNDED FOLLOWING AND CURRENT ROW) FROM t", "42P20", "invalid window frame"),
+    ("SELECT chr(-i) FROM t", "22023", "invalid Unicode"),
+    ("SELECT * FROM generate_series(1, 2, 0)", "22023", "step cannot be zero"),
+    ("SELECT substr(s, 1, -i) FROM t", "22011", "negative count"),
+    ("SELECT make_date(2024, 13, 1)", "22008", "month value"),
+    ("SELECT ntile(0) OVER () FROM t", "22014", "NTILE requires"),
     ("SELECT substring(s) FROM t", "42601", "substring needs a position"),
-    ("SELECT d = TRUE FROM t", "42804", "cannot infer"),
-    ("SELECT s + d FROM t", "42804", "cannot coerce"),
+    ("SELECT d = TRUE FROM t", "42883", "cannot infer"),
+    ("SELECT d AND TRUE FROM t", "42804", "cannot infer"),
+    ("SELECT i LIKE s FROM t", "42883", "there isn't a common type"),
+    ("SELECT d IN (TRUE, FALSE) FROM t", "42883", "can not find compatible types"),
+    ("SELECT i FROM t WHERE i", "42804", "cannot create filter"),
+    ("SELECT d FROM t UNION ALL SELECT TRUE", "42804", "incompatible inputs"),
+    ("SELECT CASE WHEN i = 1 THEN d ELSE TRUE END FROM t", "42804", "failed to coerce then"),
+    ("INSERT INTO t (d) SELECT TRUE", "42804", "cannot automatically convert"),
+    ("INSERT INTO t (d) VALUES (TRUE)", "42804", "types don't match"),
+    ("SELECT s + d FROM t", "42883", "cannot coerce"),
     ("SELECT CAST(1 AS DECIMAL(38, 30)) * CAST(1 AS DECIMAL(38, 30))", "42804", "cannot get result type"),
     ("SELECT * FROM t JOIN t u ON t.i", "42804", "join condition"),
     ("SELECT CAST(d AS BOOLEAN) FROM t", "42846", "unsupported CAST"),
@@ -211,15 +225,6 @@ async fn every_pattern_matches_a_real_error() {
     let unmatched = PATTERNS.iter().enumerate().filter(|(at, _)| !matched.contains(at));
     wrong.extend(unmatched.map(|(_, (variant, start, _))| format!("nothing provokes {variant:?} {start:?}")));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-}
-
-#[tokio::test]
-async fn coalesce_of_unrelated_types_is_a_type_mismatch_in_postgresql() {
-    let context = context().await;
-    for (sql, state) in [("SELECT coalesce(d, TRUE) FROM t", "42804"), ("SELECT atan2(d, d) FROM t", "42883")] {
-        let error = Error::from(run(&context, sql).await.unwrap_err());
-        assert_eq!((error.sqlstate(), error.into_postgresql().sqlstate()), ("42883", state), "{sql}");
-    }
 }
 
 #[tokio::test]

@@ -64,16 +64,14 @@ fn no_value_of(text: &str, to: &str) -> Error {
     if ["Date", "Time", "Interval", "Duration"].iter().any(|name| to.starts_with(name)) {
         return bad_date_time(error, text);
     }
-    let error = error.with(Condition::BadCast);
     let is_integer = to.starts_with("Int") && text.parse::<i128>().is_ok();
-    if is_integer { error.in_postgresql(Condition::NumberOutOfRange) } else { error }
+    error.with(if is_integer { Condition::NumberOutOfRange } else { Condition::BadCast })
 }
 
 fn bad_date_time(error: Error, text: &str) -> Error {
-    let error = error.with(Condition::BadDateTime);
     let has_only_fields = (text.contains(':') || text.matches('-').count() == 2)
         && text.split(['-', ':', ' ', '.']).all(|field| field.parse::<u32>().is_ok());
-    if has_only_fields { error.in_postgresql(Condition::DateTimeOverflow) } else { error }
+    error.with(if has_only_fields { Condition::DateTimeOverflow } else { Condition::BadDateTime })
 }
 
 /// `Error parsing timestamp from 'x': error parsing date`
@@ -174,13 +172,12 @@ pub(super) fn wrong_arguments(message: &str) -> Error {
 
 /// `call` is a function's name with the types of its arguments.
 fn no_such_call(call: &str) -> Error {
-    let error = Error::invalid(format!("there is no function {call}; cast the arguments to types that it takes"))
-        .with(Condition::UnknownFunction);
-    match call.split_once('(') {
+    let condition = match call.split_once('(') {
         // In PostgreSQL these are syntax, and no functions.
-        Some(("coalesce" | "array_element", _)) => error.in_postgresql(Condition::TypeMismatch),
-        _ => error,
-    }
+        Some(("coalesce" | "array_element", _)) => Condition::TypeMismatch,
+        _ => Condition::UnknownFunction,
+    };
+    Error::invalid(format!("there is no function {call}; cast the arguments to types that it takes")).with(condition)
 }
 
 /// What the errors of a function's signatures say was given: a type if one names it, otherwise the number of arguments.
@@ -200,19 +197,18 @@ fn received(errors: &str) -> String {
 /// One other message starts with a quoted name, and the user chooses that name. Its fixed end tells it apart.
 pub(super) fn no_arguments(message: &str) -> Error {
     if message.ends_with("' is not a variable which can be viewed with 'SHOW'") {
-        return Error::invalid(plain(message));
+        return Error::invalid(plain(message)).with(Condition::UnknownObject);
     }
     wrong_arguments(message)
 }
 
 pub(super) fn unknown_type(message: &str) -> Error {
     let name = one_line(message.trim_start_matches("Unsupported SQL type "));
-    let error =
-        Error::invalid(format!("type {name} does not exist, or is not supported")).with(Condition::UnknownObject);
+    let error = Error::invalid(format!("type {name} does not exist, or is not supported"));
     if name.split(['(', ' ']).next() == Some("INTERVAL") {
-        error.in_postgresql(Condition::NotSupported)
+        error.with(Condition::NotSupported)
     } else {
-        error.naming(&name)
+        error.with(Condition::UnknownObject).naming(&name)
     }
 }
 
@@ -224,7 +220,7 @@ pub(super) fn subquery(message: &str) -> Error {
     let error = Error::unsupported("a subquery in this place is not supported; write it as a join");
     let is_aggregate =
         message.split_once(" expression ").is_some_and(|(_, tree)| tree.starts_with("AggregateFunction("));
-    if is_aggregate { error.in_postgresql(Condition::Grouping) } else { error }
+    if is_aggregate { error.with(Condition::Grouping) } else { error }
 }
 
 pub(super) fn frame_interval(_: &str) -> Error {
@@ -263,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_string_out_of_range_keeps_its_sqlstate_in_postgresql_over_grpc() {
+    fn a_string_out_of_range_has_another_sqlstate_than_a_malformed_one() {
         for (text, to, state) in [
             ("99999999999", "Int32", "22003"),
             ("x", "Int32", "22P02"),
@@ -271,7 +267,7 @@ mod tests {
             ("x", "Date32", "22007"),
         ] {
             let received = Error::from(tonic::Status::from(no_value_of(text, to)));
-            assert_eq!(received.into_postgresql().sqlstate(), state, "{text}");
+            assert_eq!(received.sqlstate(), state, "{text}");
         }
     }
 }
