@@ -9,7 +9,7 @@ use ancho_control::{
 use ancho_core::{
     compute::workload::Workload,
     dialect::SqlDialect,
-    error::{Condition, Error, ErrorKind, Result, is_join_out_of_memory},
+    error::{Error, ErrorKind, Result, is_join_out_of_memory},
     spool::Budget,
 };
 use ancho_exec::plan::channels::Channels;
@@ -42,7 +42,7 @@ use parking_lot::Mutex;
 
 use super::{
     retry::{until_alone, until_served},
-    write::{WriteKind, Writer, asked_by, check_takes_writes, scheduler_name},
+    write::{WriteKind, Writer, asked_by, check_takes_writes, scheduler_name, transaction::not_undoable},
 };
 use crate::{
     audit::AuditLog,
@@ -573,29 +573,9 @@ impl StatementContext {
         Ok(Attempt::new(session, running).counting_filters(self.filter_counts.local()))
     }
 
-    /// Runs what takes effect at once. Inside a transaction that is fine as long as this has changed nothing; it reads the newest
-    /// state afterwards.
-    pub(crate) async fn at_once<T, F, Fut>(&self, what: &str, work: F) -> Result<T>
-    where
-        F: FnOnce(Self) -> Fut,
-        Fut: Future<Output = Result<T>>,
-    {
-        let Some(transaction) = &self.within else { return work(self.clone()).await };
-        if self.dialect().is_postgresql() {
-            let text = format!("{what} cannot be rolled back; run it outside a transaction");
-            return Err(Error::unsupported(text).with(Condition::ActiveTransaction));
-        }
-        transaction.check_unchanged(what)?;
-        let before = self.node.state();
-        let outcome = work(Self { within: None, ..self.clone() }).await;
-        transaction.renew();
-        // Without a state the reads stay, which at worst causes a conflict.
-        if !(transaction.reads().is_empty() && transaction.reads().views().is_empty())
-            && let Ok(after) = self.node.linearizable().await
-        {
-            transaction.reads().forget_redefined(&before, &after);
-        }
-        outcome
+    /// Refuses a statement that cannot be rolled back, if this is in a transaction.
+    pub(crate) fn check_outside_transaction(&self, what: &str) -> Result<()> {
+        if self.within.is_some() { Err(not_undoable(what)) } else { Ok(()) }
     }
 
     /// Writes rows as a statement's own write or as a part of the transaction; how many rows of the table it concerned.
@@ -635,7 +615,7 @@ impl StatementContext {
                 .await
         };
         if let Err(failure) = &mut written {
-            let error = Box::pin(self.writer.unless_replaced(failure.error.clone(), table, caller)).await;
+            let error = Box::pin(self.writer.unless_replaced(failure.error.clone(), table)).await;
             failure.error = self.hide_values(error, &table.name, matches!(kind, WriteKind::Change(_)));
         }
         written
@@ -670,7 +650,7 @@ impl StatementContext {
     fn after_failure(&self, failure: PlanError) -> PlanError {
         self.suspects().observe(&failure.error);
         // No executor will serve the snapshot's table again.
-        if let Some(transaction) = self.within.as_ref().filter(|_| self.dialect().is_postgresql())
+        if let Some(transaction) = &self.within
             && matches!(failure.error.kind, ErrorKind::Unavailable | ErrorKind::StaleRoute)
             && let (state, reads) = (self.node.state(), transaction.reads().tables())
             && let Some(gone) = reads.iter().find(|reads| !state.tables.contains_key(&reads.table().id))

@@ -97,12 +97,6 @@ impl ReadSet {
         self.tables.lock().values().all(is_current) && self.views.lock().iter().all(|view| view.holds_in(state))
     }
 
-    /// Forgets the tables and views that the transaction's own DDL has dropped or altered between two states.
-    pub fn forget_redefined(&self, before: &ClusterState, after: &ClusterState) {
-        self.tables.lock().retain(|_, reads| reads.table_in(before).is_err() || reads.table_in(after).is_ok());
-        self.views.lock().retain(|view| !view.holds_in(before) || view.holds_in(after));
-    }
-
     /// The reads of a transaction with DDL, under the names of its snapshot and without what it has created. With `only`,
     /// just those of these tables.
     #[must_use]

@@ -85,7 +85,7 @@ impl StatementContext {
     /// A state with every acknowledged change of the user's privileges, also inside a transaction.
     async fn state_of_user(&self) -> Result<Arc<ClusterState>> {
         // Its DDL concerns the tables that it sees.
-        if self.transaction().is_some() && self.dialect().is_postgresql() {
+        if self.transaction().is_some() {
             return self.state().await;
         }
         if self.is_authenticated() { self.node().linearizable().await } else { Ok(self.node().state()) }

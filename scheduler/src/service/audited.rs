@@ -14,7 +14,6 @@ impl StatementContext {
 
     /// The outcome of running a statement.
     pub(super) fn ran<T>(&self, sql: &str, outcome: Result<T>) -> Result<T> {
-        self.record_applied(sql, &outcome);
         self.audited(sql, true, outcome)
     }
 

@@ -6,7 +6,7 @@ use ancho_core::{
 };
 use ancho_frontend::{
     caller::Caller,
-    service::{Ingest, Operation, Outcome, WhereThere},
+    service::{Ingest, Operation, Outcome},
 };
 use arrow::array::RecordBatch;
 use bytes::Bytes;
@@ -115,9 +115,7 @@ impl StatementContext {
 
     async fn run_ingest(&self, ingest: Ingest, caller: Caller) -> Result<Outcome> {
         let table = ingest.schema.iter().chain([&ingest.table]).cloned().collect::<Vec<_>>().join(".");
-        let verb = if ingest.there == WhereThere::Replace { "CREATE OR REPLACE" } else { "CREATE" };
         let outcome = Box::pin(self.ingest_rows(ingest, &caller)).await.map_err(surface);
-        self.record_applied(&format!("{verb} TABLE {table} by bulk ingestion"), &outcome);
         let rows = self.ingested(&table, outcome)?;
         Ok(Outcome::Changed(i64::try_from(rows).unwrap_or(i64::MAX)))
     }

@@ -8,7 +8,7 @@ use ancho_core::{
 use ancho_frontend::{
     caller::Caller,
     service::{Operation, Outcome, QueryStream},
-    session::commands::{SessionCommand, failed_transaction},
+    session::commands::SessionCommand,
 };
 use ancho_sql::redact::repeatable_error;
 use arrow::array::RecordBatch;
@@ -39,10 +39,7 @@ impl StatementContext {
             }
             return self.perform(sql, parameters, operation).await;
         }
-        let _turn = transaction
-            .begin_statement()
-            .await
-            .map_err(|error| if self.dialect().is_postgresql() { failed_transaction() } else { error })?;
+        let _turn = transaction.begin_statement().await?;
         if matches!(operation, Operation::Prepare) && parameters.is_some() {
             // The statement is known to be right, and running it will tell whether its parameters are.
             return self.perform(sql, parameters, operation).await;
@@ -69,14 +66,6 @@ impl StatementContext {
         Ok(Outcome::Rows(QueryStream { schema, stream }))
     }
 
-    /// Records a statement that a rollback will not undo. These are the ones that the audit log has an event for.
-    pub(super) fn record_applied<T>(&self, sql: &str, outcome: &Result<T>) {
-        let Some(transaction) = self.transaction() else { return };
-        if self.permit.lock().event.is_some() && !self.dialect().is_postgresql() {
-            self.transactions.record_applied(transaction, sql, outcome.as_ref().err().map(|error| error.kind));
-        }
-    }
-
     pub(crate) async fn commit_transaction(&self, transaction: &str, caller: &Caller) -> Result<()> {
         self.check_ending(transaction)?;
         if caller.may_repeat()
@@ -89,13 +78,7 @@ impl StatementContext {
         Box::pin(self.transactions.commit(transaction, owner.as_ref().unwrap_or(caller)))
             .await
             .map_err(surface)
-            .map_err(|error| {
-                let mut error = self.hide_partition_keys(error);
-                if let Some(notice) = self.transactions.not_rolled_back(transaction, self.request.principal.owner()) {
-                    error.message = format!("{}; {notice}", error.message);
-                }
-                error
-            })
+            .map_err(|error| self.hide_partition_keys(error))
     }
 
     /// Waits for the table locks of other sessions. Returns the caller in the session that has the transaction's own.
@@ -133,11 +116,8 @@ impl StatementContext {
 
     pub(crate) async fn roll_back_transaction(&self, transaction: &str) -> Result<()> {
         self.check_ending(transaction)?;
-        // Before, since a failed script does not wait for slow owners; after, since a statement may still be running.
-        self.warn_of_applied(transaction);
         self.transactions.roll_back(transaction).await;
         self.settle_locks().await;
-        self.warn_of_applied(transaction);
         Ok(())
     }
 
@@ -156,14 +136,7 @@ impl StatementContext {
         if transaction.queue.try_lock().is_ok() {
             return self.roll_back_transaction(&transaction.id).await.is_ok();
         }
-        self.warn_of_applied(&transaction.id);
         self.check_owner(transaction).is_ok() && self.transactions.end_later(transaction, error, "was rolled back")
-    }
-
-    fn warn_of_applied(&self, transaction: &str) {
-        if let Some(notice) = self.transactions.not_rolled_back(transaction, self.request.principal.owner()) {
-            self.request.notices.warn(notice);
-        }
     }
 
     /// Only its user ends an open transaction.

@@ -68,8 +68,7 @@ impl StatementContext {
             }
             (true, WhereThere::Replace, _) | (false, _, WhereMissing::Create) => {
                 self.admit_load(&name, ingest.there == WhereThere::Replace).await?;
-                self.undoable("making a table", |engine| async move { engine.load_rows(name, ingest, caller).await })
-                    .await
+                Box::pin(self.load_rows(name, ingest, caller)).await
             }
             (true, WhereThere::Fail, _) => {
                 Err(Error::already_exists(format!("table {name} already exists")).naming(&name))

@@ -47,8 +47,8 @@ impl StatementContext {
                         .await;
                 }
                 Statement::User(statement) => {
-                    let run = async |engine: Self| statement.query(&engine).await;
-                    return Box::pin(self.at_once(statement.name(), run)).await.map(single);
+                    self.check_outside_transaction(statement.name())?;
+                    return Box::pin(statement.query(self)).await.map(single);
                 }
                 other => {
                     return Err(match other.kind() {

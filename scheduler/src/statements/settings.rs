@@ -1,6 +1,6 @@
 //! `SET`, `RESET`, `SHOW` and `USE`: the settings of a session.
 //!
-//! A change takes effect at once. A rollback undoes it only in the dialect `postgresql`.
+//! A change takes effect at once, and a rollback undoes it.
 mod commands;
 mod parse;
 mod role;
@@ -169,7 +169,7 @@ impl StatementContext {
                 let lasts = if is_local { Lasts::UntilEnd } else { Lasts::IfCommitted };
                 entry.change_settings(|log| log.set(self.session()?, name, value.as_deref(), lasts))
             }
-            (None, _) if is_local || (is_mode && self.dialect().is_postgresql()) => {
+            (None, _) if is_local || is_mode => {
                 self.request
                     .notices
                     .warn_as("25P01", format!("this change of {name} has no effect outside a transaction"));
@@ -186,11 +186,7 @@ impl StatementContext {
     fn store_setting(&self, name: &str, value: Option<&str>, is_local: bool) -> Result<()> {
         let session = self.session()?;
         let Some(transaction) = self.transaction() else { return session.set(name, value) };
-        let lasts = match (is_local, self.dialect().is_postgresql()) {
-            (true, _) => Lasts::UntilEnd,
-            (false, true) => Lasts::IfCommitted,
-            (false, false) => Lasts::Always,
-        };
+        let lasts = if is_local { Lasts::UntilEnd } else { Lasts::IfCommitted };
         transaction.change_settings(|log| log.set(session, name, value, lasts))
     }
 

@@ -7,7 +7,7 @@ use ancho_control::{
 };
 use ancho_core::{
     alter::ColumnChange,
-    error::{Condition, Error, Result},
+    error::{Error, Result},
     ids::TableId,
 };
 use ancho_frontend::caller::Caller;
@@ -19,29 +19,11 @@ use crate::{
     retry::until_alone,
     write::{
         load::{Begun, TableLoad, created},
-        transaction::{LostRun, Transaction},
+        transaction::{LostRun, Transaction, not_undoable},
     },
 };
 
-pub(super) fn not_undoable() -> Error {
-    let text = "this change of a table cannot be rolled back; run it outside the transaction";
-    Error::unsupported(text).with(Condition::ActiveTransaction)
-}
-
 impl StatementContext {
-    /// Runs DDL: in the dialect `postgresql` as a part of the transaction, otherwise at once.
-    pub(super) async fn undoable<T, F, Fut>(&self, what: &str, work: F) -> Result<T>
-    where
-        F: FnOnce(Self) -> Fut,
-        Fut: Future<Output = Result<T>>,
-    {
-        if self.dialect().is_postgresql() {
-            Box::pin(work(self.clone())).await
-        } else {
-            Box::pin(self.at_once(what, work)).await
-        }
-    }
-
     /// Runs several steps in the current transaction, or else in one of their own.
     pub(super) fn atomically<'a>(
         &'a self,
@@ -112,7 +94,7 @@ impl StatementContext {
                 Command::DropTable { .. } | Command::RenameTable { .. } | Command::ChangeObjects(_) => {}
                 _ if may_run_at_once(transaction, &command) => return Ok(Some(command)),
                 _ => {
-                    let (table, _) = alteration(&command).ok_or_else(not_undoable)?;
+                    let (table, _) = alteration(&command).ok_or_else(|| not_undoable("this change of a table"))?;
                     return self.defer(Step::Alter { table, command: Box::new(command) }).await.map(|()| None);
                 }
             }

@@ -86,11 +86,11 @@ impl StatementContext {
             _ if !parts.is_empty() => self.run_parts(&parts, parameters, caller).await,
             Statement::Insert(statement) => self.insert(&statement, parameters, caller).await,
             Statement::CreateTable(create) => {
-                let run = async |engine: Self| {
-                    let engine = engine.keeping_files();
-                    engine.with_on_commit(&create, engine.create_with_keys(&create, parameters, caller).boxed()).await
-                };
-                self.undoable("CREATE TABLE", run).await
+                let engine = self.clone().keeping_files();
+                engine
+                    .with_on_commit(&create, engine.create_with_keys(&create, parameters, caller).boxed())
+                    .boxed()
+                    .await
             }
             Statement::Change(change) if change.truncations().is_some() => {
                 self.truncate_all(&change, caller).boxed().await
@@ -106,85 +106,53 @@ impl StatementContext {
             Statement::Lock(statement) => self.lock_tables(&statement).boxed().await,
             Statement::Kill(id) => Box::pin(self.kill(&id)).await,
             Statement::DiscardPending(name) => {
-                let name = &object_name(&name)?;
-                let discard = async |engine: Self| engine.discard_pending(name).await;
-                Box::pin(self.at_once("DISCARD PENDING WRITES", discard)).await
+                self.check_outside_transaction("DISCARD PENDING WRITES")?;
+                Box::pin(self.discard_pending(&object_name(&name)?)).await
             }
             Statement::Optimize { name } => {
-                let name = &object_name(&name)?;
-                let rewrite = async |engine: Self| {
-                    let writer = engine.writer();
-                    let optimized = engine.attempts(|state, _| async move {
-                        let table = writable(&state, name)?;
-                        let rewriting = optimize::optimize(writer, &state, &table).boxed();
-                        Ok(caller.unless_gone_leaving(optimize::UNFINISHED, rewriting).await?)
-                    });
-                    optimized.await.map(|()| 0)
-                };
-                self.at_once("OPTIMIZE TABLE", rewrite).await
+                self.check_outside_transaction("OPTIMIZE TABLE")?;
+                let (name, writer) = (&object_name(&name)?, self.writer());
+                let optimized = self.attempts(|state, _| async move {
+                    let table = writable(&state, name)?;
+                    let rewriting = optimize::optimize(writer, &state, &table).boxed();
+                    Ok(caller.unless_gone_leaving(optimize::UNFINISHED, rewriting).await?)
+                });
+                Box::pin(optimized).await.map(|()| 0)
             }
             Statement::Analyze { name } => {
                 let name = name.as_ref().map(object_name).transpose()?;
-                let name = name.as_ref();
-                let analyze = async |engine: Self| caller.unless_gone(engine.analyze(name).boxed()).await;
-                self.undoable("ANALYZE", analyze).await
+                Box::pin(caller.unless_gone(self.analyze(name.as_ref()).boxed())).await
             }
             Statement::DropTable { names, if_exists } => {
                 let names = names.iter().map(object_name).collect::<Result<Vec<_>>>()?;
-                let drop = async |engine: Self| {
-                    let state = engine.state().await?;
-                    catalog::drop_tables(&engine, &state, &names, if_exists, DropBehavior::Keep, caller).boxed().await
-                };
-                self.undoable("DROP TABLE", drop).await
+                let state = self.state().await?;
+                catalog::drop_tables(self, &state, &names, if_exists, DropBehavior::Keep, caller).boxed().await
             }
             Statement::User(statement) => {
-                let run = async |engine: Self| statement.run(&engine, parameters).await;
-                if statement.is_undoable() {
-                    return self.undoable(statement.name(), run).await;
+                if !statement.is_undoable() {
+                    self.check_outside_transaction(statement.name())?;
                 }
-                Box::pin(self.at_once(statement.name(), run)).await
+                Box::pin(statement.run(self, parameters)).await
             }
-            Statement::Policy(statement) => {
-                let run = async |engine: Self| statement.run(&engine, caller).await;
-                self.undoable(statement.name(), run).await
-            }
-            Statement::Role(statement) => {
-                let run = async |engine: Self| statement.run(&engine, parameters, caller).await;
-                self.undoable(statement.name(), run).await
-            }
+            Statement::Policy(statement) => Box::pin(statement.run(self, caller)).await,
+            Statement::Role(statement) => Box::pin(statement.run(self, parameters, caller)).await,
             Statement::Grant(statement) => {
-                let run = async |engine: Self| statement.run(&engine, caller).await;
-                if statement.is_undoable() {
-                    return self.undoable(statement.name(), run).await;
+                if !statement.is_undoable() {
+                    self.check_outside_transaction(statement.name())?;
                 }
-                Box::pin(self.at_once(statement.name(), run)).await
+                Box::pin(statement.run(self, caller)).await
             }
-            Statement::Catalog(statement) => {
-                let run = async |engine: Self| Box::pin(statement.run(&engine, caller)).await;
-                self.undoable(statement.name(), run).await
-            }
-            Statement::Function(statement) => {
-                let run = async |engine: Self| statement.run(&engine, caller).await;
-                self.undoable(statement.name(), run).await
-            }
-            Statement::Object(statement) => {
-                let run = async |engine: Self| statement.run(&engine, caller).await;
-                self.undoable(statement.name(), run).await
-            }
+            Statement::Catalog(statement) => Box::pin(statement.run(self, caller)).await,
+            Statement::Function(statement) => Box::pin(statement.run(self, caller)).await,
+            Statement::Object(statement) => Box::pin(statement.run(self, caller)).await,
             Statement::Snapshot(statement) => {
-                let run = async |engine: Self| statement.run(&engine, caller).await;
-                self.at_once(statement.name(), run).await
+                self.check_outside_transaction(statement.name())?;
+                Box::pin(statement.run(self, caller)).await
             }
-            Statement::Index(statement) => {
-                let run = async |engine: Self| Box::pin(statement.run(&engine, caller)).await;
-                self.undoable("ALTER TABLE", run).await
-            }
+            Statement::Index(statement) => Box::pin(statement.run(self, caller)).await,
             Statement::AlterTable(alter) => {
-                let change = async |engine: Self| {
-                    let state = engine.state().await?;
-                    alter.run(&engine, caller).await.map_err(|error| alter.locate(error, &state))
-                };
-                self.undoable("ALTER TABLE", change).await
+                let state = self.state().await?;
+                Box::pin(alter.run(self, caller)).await.map_err(|error| alter.locate(error, &state))
             }
             Statement::Query(_) | Statement::Explain { .. } => {
                 Err(Error::invalid("this statement yields rows; run it as a query"))

@@ -135,10 +135,11 @@ fn option(parser: &mut Parser<'_>, name: &str) -> Result<(ClassOption, Option<u6
 
 impl StatementContext {
     pub(super) fn change_classes(&self, change: ClassChange) -> BoxFuture<'_, Result<u64>> {
-        Box::pin(self.at_once(NAME, move |engine: Self| async move {
-            propose(engine.node(), Command::WorkloadClasses(change)).await?;
+        Box::pin(async move {
+            self.check_outside_transaction(NAME)?;
+            propose(self.node(), Command::WorkloadClasses(change)).await?;
             Ok(0)
-        }))
+        })
     }
 
     /// Checks that the user may choose a class with `SET`.

@@ -194,7 +194,7 @@ fn transactions(info: &mut SqlInfoDataBuilder, supported: bool) {
     info.append(SqlInfo::SqlDefaultTransactionIsolation, default as i64);
     info.append(SqlInfo::SqlTransactionsSupported, supported);
     info.append(SqlInfo::SqlSupportedTransactionsIsolationLevels, levels);
-    info.append(SqlInfo::SqlDataDefinitionCausesTransactionCommit, true);
+    info.append(SqlInfo::SqlDataDefinitionCausesTransactionCommit, false);
     info.append(SqlInfo::SqlDataDefinitionsInTransactionsIgnored, false);
     info.append(SqlInfo::SqlSavepointsSupported, supported);
 }

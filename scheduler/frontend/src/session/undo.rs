@@ -13,7 +13,6 @@ pub enum Lasts {
     /// `SET LOCAL`.
     UntilEnd,
     IfCommitted,
-    Always,
 }
 
 #[derive(Debug, Default)]
@@ -37,15 +36,10 @@ impl SettingsLog {
             return Err(too_large(format!("a transaction may change settings {MAX_CHANGES} times")));
         }
         let stored = super::settings::stored_as(name);
-        let current = || session.settings().changed().remove(stored);
-        let before = current();
+        let before = session.settings().changed().remove(stored);
         session.set(name, value)?;
-        if lasts == Lasts::Always {
-            self.0.iter_mut().filter(|change| change.name == stored).for_each(|change| change.before = current());
-        } else {
-            let (name, is_local) = (stored.to_owned(), lasts == Lasts::UntilEnd);
-            self.0.push(Change { session: session.clone(), name, before, is_local });
-        }
+        let (name, is_local) = (stored.to_owned(), lasts == Lasts::UntilEnd);
+        self.0.push(Change { session: session.clone(), name, before, is_local });
         Ok(())
     }
 

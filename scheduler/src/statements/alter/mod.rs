@@ -49,7 +49,7 @@ use super::{
     positions,
     roles::{OwnerStatement, RoleStatement},
 };
-use crate::{context::StatementContext, permit::Need};
+use crate::{context::StatementContext, permit::Need, write::transaction::not_undoable};
 
 /// An `ALTER TABLE`.
 #[derive(Debug, Clone)]
@@ -259,7 +259,8 @@ async fn run_online(engine: &StatementContext, table: &Table, action: &Action, c
     let keeps_collation =
         |column: &NewColumn| super::indexes::declared::collation(&column.definition, engine.dialect()).is_some();
     match action {
-        Action::PartitionBy(_) | Action::ClusterBy(_) if !is_alone => return Err(super::transactional::not_undoable()),
+        Action::PartitionBy(_) if !is_alone => return Err(not_undoable("ALTER TABLE … PARTITION BY")),
+        Action::ClusterBy(_) if !is_alone => return Err(not_undoable("ALTER TABLE … CLUSTER BY")),
         Action::PartitionBy(change) => change.run(engine, table, caller).boxed().await?,
         Action::ClusterBy(columns) => cluster_by(engine, &table.name, columns, caller).boxed().await?,
         Action::AddColumn(column) if fills && !keeps_collation(column) && column.can_be_added_online()? => {

@@ -61,13 +61,6 @@ pub struct Target {
 }
 
 impl FunctionStatement {
-    pub(super) fn name(&self) -> &'static str {
-        match self {
-            Self::Create { .. } => "CREATE FUNCTION",
-            Self::Drop { .. } => "DROP FUNCTION",
-        }
-    }
-
     /// The functions of `state` that it may replace or drop.
     pub(crate) fn displaced(&self, state: &ClusterState) -> Vec<Signature> {
         match self {

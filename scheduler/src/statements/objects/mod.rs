@@ -52,18 +52,6 @@ impl ObjectStatement {
         Self { kind: Kind::Sequence, names: vec![name], is_optional: false, action: Action::RenameTo(to) }
     }
 
-    pub(super) fn name(&self) -> &'static str {
-        match (&self.action, self.kind) {
-            (Action::Comment(_), _) => "COMMENT ON",
-            (Action::CreateSequence(_), _) => "CREATE SEQUENCE",
-            (Action::Enum(EnumAction::Create(_)), _) => "CREATE TYPE",
-            (Action::Drop { .. }, Kind::Sequence) => "DROP SEQUENCE",
-            (Action::Drop { .. }, Kind::Type) => "DROP TYPE",
-            (_, Kind::Sequence) => "ALTER SEQUENCE",
-            (_, Kind::Type) => "ALTER TYPE",
-        }
-    }
-
     /// What it needs besides owning its objects, which is checked on the state that it changes.
     pub(crate) fn needs(&self) -> Vec<Need> {
         let need = |name: &TableName| match &self.action {

@@ -40,9 +40,7 @@ impl StatementContext {
                 self.session()?.forget_values();
                 self.reset_all()
             }
-            (SessionCommand::DiscardTemporary, _) => {
-                self.undoable("DISCARD TEMP", |engine| async move { engine.drop_temporary().await }).await
-            }
+            (SessionCommand::DiscardTemporary, _) => Box::pin(self.drop_temporary()).await,
             (SessionCommand::SetConstraints { names, defers }, _) => self.set_constraints(&names, defers).boxed().await,
             (SessionCommand::SetCustom { name, value, is_local }, _) => {
                 self.assign(&name, value, is_local, Setter::Statement).await

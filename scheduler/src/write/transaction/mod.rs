@@ -18,15 +18,13 @@
 //! * [`open`] – the transactions of a scheduler
 //! * [`retries`] – a slow transaction that has lost reserves its tables when it comes again
 //! * [`stream`] – the transactions that apply change streams
-//! * `applied` – the DDL that a rollback does not undo
-mod applied;
 mod ctids;
 mod open;
 mod own;
 mod retries;
 mod stream;
 
-use ancho_core::error::{Error, ErrorKind};
+use ancho_core::error::{Condition, Error, ErrorKind};
 
 use crate::retry::surface;
 
@@ -35,6 +33,14 @@ pub(crate) use open::LostRun;
 pub use open::{Transaction, Transactions};
 pub(super) use own::{OwnWrite, OwnWrites};
 pub(crate) use stream::{ChangeWrite, StreamTransaction};
+
+/// The refusal of a statement that cannot be a part of a transaction.
+pub(crate) fn not_undoable(what: &str) -> Error {
+    let text = format!(
+        "{what} cannot be rolled back; run it outside a transaction (with a driver, call rollback() and turn autocommit on)"
+    );
+    Error::unsupported(text).with(Condition::ActiveTransaction)
+}
 
 /// An error that ends a transaction: what passes by itself helps a later one, not this.
 pub(super) fn given_up(error: Error) -> Error {
@@ -50,8 +56,6 @@ pub(super) fn given_up(error: Error) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use ancho_core::error::Condition;
-
     use super::*;
 
     #[test]

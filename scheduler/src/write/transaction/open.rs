@@ -23,7 +23,6 @@ use uuid::Uuid;
 
 pub(crate) use self::definitions::LostRun;
 use super::{
-    applied::{Applied, Summary},
     ctids::Ctids,
     own::{OwnWrite, OwnWrites},
     retries::Retries,
@@ -289,21 +288,8 @@ impl Transaction {
         Ok(())
     }
 
-    /// Refuses what cannot be taken back once it has changed something.
-    ///
-    /// # Errors
-    /// `Unsupported`, saying what to do.
-    pub(crate) fn check_unchanged(&self, what: &str) -> Result<()> {
-        if self.inner.lock().is_unchanged() {
-            return Ok(());
-        }
-        Err(Error::unsupported(format!(
-            "{what} takes effect at once, so it cannot follow changes of rows in a transaction; commit them first"
-        )))
-    }
-
     /// What it reads from now on is the newest state.
-    pub(crate) fn renew(&self) {
+    fn renew(&self) {
         let mut inner = self.inner.lock();
         (inner.snapshot, inner.claim, inner.redefined) = (None, None, None);
     }
@@ -317,7 +303,7 @@ impl Transaction {
     /// Begins a statement, when the one before has ended.
     ///
     /// # Errors
-    /// That of the statement that failed before.
+    /// A statement has failed before.
     pub(crate) async fn begin_statement(&self) -> Result<MutexGuard<'_, ()>> {
         let turn = self.turn.lock().await;
         let mut inner = self.inner.lock();
@@ -400,7 +386,7 @@ impl Transaction {
 
 fn after_failure(failed: &Error) -> Error {
     let text = format!("a statement of the transaction failed before ({}); roll it back", failed.message);
-    Error::new(failed.kind, text)
+    Error::invalid(text).with(Condition::FailedTransaction)
 }
 
 /// All of them. Cheap to clone.
@@ -418,8 +404,6 @@ struct Known {
     /// How those ended that are not open any more.
     ended: HashMap<String, Ended>,
     order: VecDeque<String>,
-    /// The owner and the DDL of those that ran some. A client may roll back long after a timeout has done so.
-    applied: HashMap<String, (String, Applied)>,
 }
 
 /// How a transaction ended.
@@ -460,16 +444,12 @@ impl Known {
     fn end(&mut self, id: &str, how: Ended) {
         let Some(transaction) = self.open.remove(id) else { return };
         transaction.inner.lock().finish(matches!(how, Ended::Committed));
-        if matches!(how, Ended::Committed) {
-            self.applied.remove(id);
-        }
         self.ended.insert(id.to_owned(), how);
         self.order.push_back(id.to_owned());
         if self.order.len() > REMEMBERED
             && let Some(oldest) = self.order.pop_front()
         {
             self.ended.remove(&oldest);
-            self.applied.remove(&oldest);
         }
     }
 }
@@ -620,7 +600,7 @@ impl Transactions {
         let Some((snapshot, _)) = transaction.inner.lock().snapshot.clone() else { return Err(error) };
         for id in written {
             if let Some(table) = snapshot.tables.get(&id) {
-                error = Box::pin(writer.unless_replaced(error, table, caller)).await;
+                error = Box::pin(writer.unless_replaced(error, table)).await;
             }
         }
         Err(error)
@@ -647,18 +627,6 @@ impl Transactions {
         while open.iter().any(|transaction| transaction.is_in_use()) {
             tokio::time::sleep(LEAST_PAUSE).await;
         }
-    }
-
-    /// Records a statement that takes effect immediately, during its turn.
-    pub(crate) fn record_applied(&self, transaction: &Transaction, sql: &str, failure: Option<ErrorKind>) {
-        let Some(summary) = Summary::of(sql, failure) else { return };
-        let new = || (transaction.owner.clone(), Applied::default());
-        self.known.lock().applied.entry(transaction.id.clone()).or_insert_with(new).1.push(summary);
-    }
-
-    /// Tells its owner what stays of a transaction that is not committed.
-    pub(crate) fn not_rolled_back(&self, id: &str, owner: &str) -> Option<String> {
-        self.known.lock().applied.get(id).filter(|(user, _)| user == owner).map(|(_, applied)| applied.notice())
     }
 
     /// Ends a transaction without effect. Fine if it is not open any more.
