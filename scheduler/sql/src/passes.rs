@@ -27,6 +27,7 @@ pub use crate::bind::{
     has_parameter_in_values, is_barrier, lambda_of, locate_in_body, locate_in_row, reference_of, unchecked,
     with_parameter_types,
 };
+pub use crate::syntax::in_dialect;
 use crate::{
     ast::{catalog_forms, clauses},
     bind,

@@ -46,12 +46,13 @@ pub(crate) fn contains(node: &impl Walk, is_wanted: impl Fn(&Expr) -> bool) -> b
         .is_break()
 }
 
-/// The arguments of a call of [`SqlDialect::FUNCTION`].
-pub(crate) fn in_dialect(expr: &Expr) -> Option<(SqlDialect, Expr)> {
+/// The arguments of a call of [`SqlDialect::FUNCTION`] within the dialect `outer`.
+#[must_use]
+pub fn in_dialect(expr: &Expr, outer: SqlDialect) -> Option<(SqlDialect, Expr)> {
     let Expr::Function(call) = expr else { return None };
     function_name(call).filter(|name| name == SqlDialect::FUNCTION)?;
     let [Expr::Value(name), value] = <[Expr; 2]>::try_from(plain_arguments(call)?).ok()? else { return None };
-    Some((SqlDialect::named(&name.into_string()?)?, value))
+    Some((outer.inner(&name.into_string()?)?, value))
 }
 
 pub(crate) fn is_number(expr: &Expr) -> bool {

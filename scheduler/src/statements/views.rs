@@ -78,7 +78,7 @@ impl CreateView {
         let mut name = create.name.clone();
         names.created(&mut name, create.temporary).map_err(|error| error.at(span))?;
         let written = with_recursion(create, text, query_text(text)?.0).map_err(|error| error.at(span))?;
-        let sql = SqlDialect::parsing().view(written);
+        let sql = SqlDialect::parsing().view(&written);
         Ok(Self {
             name: object_name(&name)?,
             query: ViewQuery::parse(&sql, names)?,

@@ -94,7 +94,7 @@ pub(crate) fn nullable(fields: &[Arc<Field>]) -> SchemaRef {
 
 /// Plans expressions that depend on nothing but one row with these columns. The session's dialect does not apply.
 pub(crate) async fn of_one_row(session: &SessionState, columns: &Schema, sql: &[&str]) -> Result<Projection> {
-    let isolated = sql.iter().map(|sql| SqlDialect::Ancho.expression(&format!("({sql})")));
+    let isolated = sql.iter().map(|sql| super::text::isolated(sql));
     let items: Vec<String> = isolated.enumerate().map(|(n, sql)| format!("{sql} AS __ancho_value_{n}")).collect();
     let sql = format!("SELECT {} FROM {INPUT}", items.join(", "));
     let (query, rows) = (parse_query(&sql)?, table_of(RecordBatch::new_empty(nullable(columns.fields())))?);

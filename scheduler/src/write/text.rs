@@ -16,7 +16,7 @@ pub(crate) fn to_sql(expr: &Expr) -> String {
 
 /// A stored expression for use inside a statement, whose dialect must not apply to it.
 pub(crate) fn isolated(sql: &str) -> String {
-    SqlDialect::Ancho.expression(&format!("({sql})"))
+    SqlDialect::FormerAncho.expression(&format!("({sql})"))
 }
 
 /// Reads what [`to_sql`] wrote.

@@ -71,7 +71,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn call(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
-        if let Some((dialect, value)) = syntax::in_dialect(written) {
+        if let Some((dialect, value)) = syntax::in_dialect(written, self.dialect) {
             let outer = replace(&mut self.dialect, dialect);
             let bound = self.expr(&value, scope);
             self.dialect = outer;

@@ -238,7 +238,7 @@ fn planned<'a>(
         let dialect = SqlDialect::of_stored(&function.sql).0;
         let scope = Scope { search_path: vec![path.to_owned()], ..engine.scope() };
         let attempt = engine.announcing(state)?.with_extension(Arc::new(dialect)).with_extension(Arc::new(scope));
-        let statement = ViewQuery::parse(&dialect.view(query.to_owned()), &Names::Public)?.statement;
+        let statement = ViewQuery::parse(&dialect.view(query), &Names::Public)?.statement;
         let plan = attempt.logical(statement, None).boxed().await?;
         if let Some(name) = plan.get_parameter_names()?.into_iter().min() {
             return Err(Error::invalid(format!("there is no parameter {name}")).with(Condition::UnboundParameter));

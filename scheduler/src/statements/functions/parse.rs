@@ -107,7 +107,7 @@ fn create(
         returns,
         volatility: volatility.unwrap_or(Volatility::Volatile),
         is_strict: is_strict.unwrap_or(false),
-        sql: SqlDialect::parsing().view(sql),
+        sql: SqlDialect::parsing().view(&sql),
         bindings: Bindings::new(),
         owner: None,
     };
