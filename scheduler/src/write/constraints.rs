@@ -49,7 +49,6 @@ async fn conditions(
     session: &SessionState,
     (table, columns): (&Table, &Schema),
     constraints: &[(String, Constraint)],
-    dialect: SqlDialect,
 ) -> Result<Vec<(Arc<dyn PhysicalExpr>, String)>> {
     let (mut violations, mut conditions) = (Vec::new(), Vec::new());
     for (name, constraint) in constraints {
@@ -93,7 +92,6 @@ impl Writer {
         view: &Arc<ClusterState>,
         table: &Table,
         kind: WriteKind<'_>,
-        dialect: SqlDialect,
     ) -> Result<Option<Guard>> {
         let ruled = self.rules.as_deref().map(|params| Table { params: params.clone(), ..table.clone() });
         let table = ruled.as_ref().unwrap_or(table);
@@ -114,7 +112,7 @@ impl Writer {
         // Not the statement's session, whose settings must not change what a constraint means.
         let (session, _running) = self.sessions()?.open(view, PlanOptions::default())?;
         guard.checks.conditions = labels::conditions(&session, view, columns)?;
-        let checks = Box::pin(conditions(&session, (table, columns.as_ref()), &constraints, dialect)).await?;
+        let checks = Box::pin(conditions(&session, (table, columns.as_ref()), &constraints)).await?;
         guard.checks.conditions.extend(checks);
         let unique = enforced(table, &constraints);
         if kind.overwrites() || kind.fills() {
@@ -140,14 +138,13 @@ impl Writer {
         view: &Arc<ClusterState>,
         table: &Table,
         columns: &Schema,
-        dialect: SqlDialect,
     ) -> Result<Option<Guard>> {
         let constraints: Vec<(String, Constraint)> = table.constraints()?.named.into_iter().collect();
         if constraints.iter().all(|(_, constraint)| constraint.is_unique()) && !labels::has_enums(columns) {
             return Ok(None);
         }
         let (session, _running) = self.sessions()?.open(view, PlanOptions::default())?;
-        let checks = Box::pin(conditions(&session, (table, columns), &constraints, dialect)).await?;
+        let checks = Box::pin(conditions(&session, (table, columns), &constraints)).await?;
         let conditions = [labels::conditions(&session, view, columns)?, checks].concat();
         let (table, checks) = (table.name.shown(), RowChecks { conditions, ..RowChecks::default() });
         Ok(Some(Guard { table, generator: None, checks, seen: Vec::new(), keys: None, entries: None }))

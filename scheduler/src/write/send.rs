@@ -105,10 +105,10 @@ impl Writer {
                 draws.rewind(mark);
             }
             let target = self.with_key_rule(new_target()?, caller);
-            let (narrow, dialect) = (narrowed(&target, &input)?, caller.context().settings.dialect());
+            let narrow = narrowed(&target, &input)?;
             let mut guard = match &narrow {
-                Some(narrow) => Box::pin(self.guard_of_columns(&view, table, &narrow.schema, dialect)).await?,
-                None => Box::pin(self.guard(&view, table, kind, dialect)).await?,
+                Some(narrow) => Box::pin(self.guard_of_columns(&view, table, &narrow.schema)).await?,
+                None => Box::pin(self.guard(&view, table, kind)).await?,
             };
             let sending = narrow.as_ref().unwrap_or(&target);
             let staged = Staged::new(self, &target);
@@ -183,7 +183,7 @@ impl Writer {
         let fitting = Fitting::new(&target.table, &given, &input_schema(table)?)?;
         let mut guard = match target.form {
             WriteForm::Deletes => None,
-            _ => Box::pin(self.guard(&self.view(None), table, kind, caller.context().settings.dialect())).await?,
+            _ => Box::pin(self.guard(&self.view(None), table, kind)).await?,
         };
         let router = self.router(table, &target, delivery)?;
         let (staged, newest) = (Staged::new(self, &target), self.newest_partition(table.id));

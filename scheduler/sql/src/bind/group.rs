@@ -198,7 +198,7 @@ impl Binder<'_> {
     fn listed(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Vec<Expr>> {
         let (ast::Expr::Rollup(sets) | ast::Expr::Cube(sets) | ast::Expr::GroupingSets(sets)) = written else {
             let keys = if let ast::Expr::Tuple(keys) = written { keys.as_slice() } else { from_ref(written) };
-            return keys.iter().map(|key| self.key(key, false, scope)).collect();
+            return keys.iter().map(|key| self.key(key, scope)).collect();
         };
         let mut elements = Vec::new();
         for set in sets {
@@ -237,7 +237,7 @@ impl Binder<'_> {
                 ast::Expr::Tuple(list) if has_lists => {
                     keys.extend(self.keys_of_set(list, true, scope)?);
                 }
-                _ => keys.push(self.key(key, true, scope)?),
+                _ => keys.push(self.key(key, scope)?),
             }
         }
         Ok(keys)
@@ -264,7 +264,7 @@ impl Binder<'_> {
         (0..if is_cube { 1 << count } else { count + 1 }).rev().map(set).collect()
     }
 
-    fn key(&mut self, written: &ast::Expr, is_in_set: bool, scope: &Scope<'_>) -> Result<Expr> {
+    fn key(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         let item = match unnested(written) {
             key if is_position(key) => Some(&scope.outputs[position(key, "GROUP BY", scope)?]),
             key => by_other_name(key, scope).map(|at| &scope.outputs[at]),

@@ -21,7 +21,7 @@ pub(super) fn query(target: &Target<'_>, items: Vec<SelectItem>) -> Result<Box<Q
 
 /// An unknown column may be one of the statement's other tables, which PostgreSQL would return.
 fn explained(error: Error) -> Error {
-    if !error.has_condition(Condition::UnknownColumn) {
+    if !matches!(error.condition, Some(Condition::UnknownColumn | Condition::UnknownTable)) {
         return error;
     }
     let why = "RETURNING supports only the columns of the changed table, not those of FROM or USING";
