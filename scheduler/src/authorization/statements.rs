@@ -339,6 +339,11 @@ fn of_catalog(statement: &CatalogStatement) -> Result<Vec<Need>> {
             ObjectChange::DropSchemas { names, .. } => names.iter().cloned().map(Need::DropSchema).collect(),
             ObjectChange::DropViews { names, .. } => to_drop(names),
             ObjectChange::RenameView { name, to, .. } => to_rename(name, to),
+            // Each name loses all its rows, which come under the grants of the other.
+            ObjectChange::ExchangeTables { name, other, .. } => [name, other]
+                .into_iter()
+                .flat_map(|name| Privilege::OF_TABLES.map(|privilege| Need::Table(privilege, name.clone())))
+                .collect(),
             ObjectChange::Comment { target, .. } => vec![match target {
                 CommentTarget::Schema(schema) => Need::Schema(Privilege::Alter, schema.clone()),
                 CommentTarget::Table(name) | CommentTarget::View(name) | CommentTarget::Column(name, _) => {

@@ -22,7 +22,7 @@ use datafusion::{
     sql::parser::Statement as DfStatement,
 };
 
-use super::{materialized::Materialized, views::CreateView};
+use super::{alter::exchange, materialized::Materialized, views::CreateView};
 use crate::context::StatementContext;
 
 /// Such a statement, with full names.
@@ -119,6 +119,7 @@ impl CatalogStatement {
                 ObjectChange::CreateView { .. } => "CREATE VIEW",
                 ObjectChange::DropViews { .. } => "DROP VIEW",
                 ObjectChange::RenameView { .. } => "ALTER VIEW",
+                ObjectChange::ExchangeTables { .. } => exchange::NAME,
                 ObjectChange::DropSchemas { .. } => "DROP SCHEMA",
                 ObjectChange::Comment { .. } => "COMMENT ON",
                 ObjectChange::CreateSchema { .. }
@@ -138,6 +139,9 @@ impl CatalogStatement {
                 engine.rename_relation(Command::ChangeObjects(change.clone()), caller).await
             }
             Self::Change(change) => {
+                if let ObjectChange::ExchangeTables { name, other, .. } = change.as_ref() {
+                    Box::pin(engine.check_exchange(&state, change, [name, other])).await?;
+                }
                 if let ObjectChange::DropViews { names, behavior, .. } = change.as_ref()
                     && names.iter().all(|name| state.table(name).is_none())
                 {

@@ -139,12 +139,16 @@ fn key_name(create: &CreateTable) -> Option<String> {
 }
 
 fn refuse_unsupported(create: &CreateTable) -> Result<()> {
+    if let Some(source) = &create.clone {
+        let text =
+            format!("CLONE is not supported; write RESTORE TABLE {source} TO TIMESTAMP now() AS {}", create.name);
+        return Err(Error::unsupported(text).at(source.span()));
+    }
     let refused = [
         (create.external, "EXTERNAL"),
         (create.temporary, "TEMPORARY"),
         (create.transient, "TRANSIENT"),
         (create.like.is_some(), "LIKE"),
-        (create.clone.is_some(), "CLONE"),
         (create.inherits.is_some(), "INHERITS"),
     ];
     check_clauses("CREATE TABLE", &refused.map(|(given, clause)| (given.then(|| create.name.span()), clause)))

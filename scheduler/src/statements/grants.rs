@@ -271,7 +271,7 @@ impl GrantStatement {
                 }
                 // In PostgreSQL this opens no table. Users keep the meaning that it had for them.
                 let is_all_on_schema = named.is_none() && matches!(objects, Objects::Schemas(_));
-                if is_all_on_schema && !self.revoke && request.settings.dialect().is_postgresql() {
+                if is_all_on_schema && !self.revoke {
                     let is_user = |name: &String| state.user(name).is_some() && state.role_attributes(name).can_login;
                     let users;
                     (change.users, users) = std::mem::take(&mut change.users).into_iter().partition(is_user);

@@ -24,7 +24,7 @@ use datafusion::{
 };
 
 use super::{
-    alter::{AlterTable, Further},
+    alter::{AlterTable, Further, exchange},
     catalog::CatalogStatement,
     copy::Copy,
     dml::{self, Change},
@@ -133,6 +133,9 @@ impl Statement {
         let of_view = |statement: Materialized| Self::Catalog(Box::new(CatalogStatement::Materialized(statement)));
         if let Some(command) = SessionCommand::parse(text) {
             return command.map(SettingStatement::Session).map(Self::Setting);
+        }
+        if let Some(statement) = exchange::parse(text, names)? {
+            return Ok(Self::Catalog(Box::new(statement)));
         }
         if matches!(text.verb(), Verb::Create | Verb::Alter | Verb::AlterMaterialized | Verb::Comment)
             && let Some(statement) = IndexStatement::parse(text, names)?
@@ -468,6 +471,7 @@ fn instead_of(statement: &Sql) -> &'static str {
     match statement {
         Sql::Copy { .. } | Sql::CopyIntoSnowflake { .. } | Sql::LoadData { .. } => COPY,
         Sql::Set(_) | Sql::Use(_) => SETTINGS,
+        Sql::RenameTable(_) => "write ALTER TABLE … RENAME TO, or EXCHANGE TABLES a AND b to swap two",
         Sql::CreateView { .. } | Sql::AlterView { .. } => VIEWS,
         Sql::Drop { object_type: ast::ObjectType::View | ast::ObjectType::MaterializedView, .. } => VIEWS,
         Sql::ShowCreate { .. } => "SHOW CREATE TABLE, VIEW and FUNCTION are",
@@ -590,6 +594,8 @@ mod tests {
             "PURGE DROPPED TABLES",
             "ALTER SYSTEM RESET undo_retention",
             "ALTER TABLE t ADD c INT",
+            "ALTER TABLE IF EXISTS t SWAP WITH s.u",
+            "EXCHANGE TABLES t AND u",
             "DROP TABLE t PURGE",
             "COMMENT ON TABLE t IS 'a'",
         ] {
@@ -631,6 +637,7 @@ mod tests {
             ("analyze t (a)", "ANALYZE name"),
             ("analyze table", "ANALYZE name"),
             ("alter materialized view v set schema x", "RENAME TO"),
+            ("rename table a to b, c to a", "EXCHANGE TABLES"),
             ("alter view v as select 1", "CREATE OR REPLACE VIEW"),
             ("show create procedure p", "SHOW CREATE TABLE"),
             ("insert into t values (1) on duplicate key update a = 1", "ON CONFLICT"),

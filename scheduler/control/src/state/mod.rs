@@ -29,6 +29,7 @@ pub mod details;
 pub mod drafts;
 mod emptied;
 mod enums;
+mod exchange;
 mod executors;
 mod file_readers;
 mod foreign_keys;

@@ -90,6 +90,8 @@ pub enum ObjectChange {
     DropViews { names: Vec<TableName>, if_exists: bool, behavior: DropBehavior },
     /// Renames a view.
     RenameView { name: TableName, to: TableName, if_exists: bool },
+    /// Two tables exchange their names. `if_exists` concerns the first.
+    ExchangeTables { name: TableName, other: TableName, if_exists: bool },
     /// Sets or removes a comment.
     Comment { target: CommentTarget, text: Option<String>, if_exists: bool },
 }
@@ -107,6 +109,7 @@ impl ObjectChange {
             Self::CreateView { view, .. } => view.name.clone(),
             Self::DropViews { names, .. } => names.first().cloned().unwrap_or_else(|| schema(None)),
             Self::RenameView { name, .. }
+            | Self::ExchangeTables { name, .. }
             | Self::Comment {
                 target: CommentTarget::Table(name) | CommentTarget::View(name) | CommentTarget::Column(name, _),
                 ..
@@ -233,6 +236,9 @@ impl ClusterState {
             }
             ObjectChange::DropViews { names, if_exists, behavior } => self.drop_views(&names, if_exists, behavior)?,
             ObjectChange::RenameView { name, to, if_exists } => self.rename_view(&name, to, if_exists)?,
+            ObjectChange::ExchangeTables { name, other, if_exists } => {
+                self.exchange_tables(&name, &other, if_exists)?
+            }
             ObjectChange::Comment { target, text, if_exists } => self.set_comment(target, text, if_exists)?,
         }
         Ok(Outcome::Done)

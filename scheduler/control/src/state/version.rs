@@ -38,6 +38,7 @@ use super::{
     apply::Applied,
     cluster::{ClusterState, Executor},
     command::{Command, Outcome},
+    schemas::ObjectChange,
     undo::UndoChange,
 };
 
@@ -58,6 +59,9 @@ impl Command {
             | Self::CommitGroup { command, .. } => command.since(),
             Self::CommitDefinitions { definitions, .. } => definitions.since(),
             Self::Undo(UndoChange::PurgeHistory { .. }) => ClusterVersion::V5,
+            Self::ChangeObjects(change) if matches!(**change, ObjectChange::ExchangeTables { .. }) => {
+                ClusterVersion::V5
+            }
             #[cfg(test)]
             Self::Probe(since) => *since,
             Self::AbandonLoad { .. }

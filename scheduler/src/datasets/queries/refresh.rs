@@ -189,7 +189,7 @@ async fn derive(
         Ok(changes) => changes,
         Err(reason) => return declined(&reason),
     };
-    if former.inputs.len() != basis.inputs.len() {
+    if former.inputs.iter().map(|input| input.table).ne(basis.inputs.iter().map(|input| input.table)) {
         return declined(changed_meaning);
     }
     let changed: u64 = changes.values().map(TableChanges::rows).sum();

@@ -157,7 +157,9 @@ fn hidden_of(table: &Table) -> &[FieldRef] {
 
 /// That of `view` after a refresh by this plan.
 pub(super) fn basis_of(attempt: &Attempt, incremental: &Incremental, view: &Table) -> Result<Basis> {
-    let inputs = incremental.tables().iter().map(|table| TableVersion::of(table)).collect();
+    // In the order of their names, so that a swap of two inputs shows.
+    let by_name = BTreeMap::from_iter(incremental.tables().iter().map(|table| (&table.name, TableVersion::of(table))));
+    let inputs = by_name.into_values().collect();
     let mut meaning = vec![incremental.meaning().to_owned()];
     meaning.extend(unexpired(incremental, 0)?.values().map(Expr::to_string));
     let at_micros = started(attempt.session()).timestamp_micros();

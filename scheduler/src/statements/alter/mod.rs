@@ -4,10 +4,12 @@
 //! * [`plan`] – what they do to the columns, as one command or one copy; [`new_column`] and [`types`] are its larger parts
 //! * [`rewrite`] and [`copy`] – the definition of a copy, and its rows
 //! * [`views`] and [`view_text`] – the views that a rename or a drop concerns; [`policies`] – the same for row policies
+//! * [`exchange`] – `SWAP WITH`
 //!
 //! A statement that needs more than one command runs as a transaction. Only a single new constraint or column is instead
 //! added in steps, which let other writers go on.
 mod copy;
+pub(super) mod exchange;
 mod list;
 mod new_column;
 mod options;
@@ -169,7 +171,7 @@ impl AlterTable {
         let Some(table) = self.table(&state)? else { return Ok(0) };
         check_stores_rows(table)?;
         // Release 0.2.0 lets a statement on its own drop a column that views use, and programs may replace them afterwards.
-        let restricts = engine.dialect().is_postgresql() && (engine.transaction().is_some() || self.actions.len() > 1);
+        let restricts = engine.transaction().is_some() || self.actions.len() > 1;
         let whole = Self { actions: parse::with_dependents(&self.actions, table, restricts)?, ..self.clone() };
         let warnings = engine.view_warnings(table, &whole.actions).boxed().await?;
         let rows = whole.change(engine, table, caller).boxed().await?;

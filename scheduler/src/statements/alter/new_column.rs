@@ -4,7 +4,7 @@ use std::sync::Arc;
 use ancho_control::state::{ClusterState, Command, Constraint, Table};
 use ancho_core::{
     alter::{ColumnChange, visible},
-    dialect::{SqlDialect, folded},
+    dialect::folded,
     error::{Error, Result},
     ids::WriteId,
 };
@@ -177,12 +177,8 @@ impl Plan {
             if table.generation()?.identities.contains_key(&name) {
                 continue;
             }
-            let mut declared = Declared::not_null(table, constraints, &name)?;
-            let is_numbered = !SqlDialect::of(session.config()).is_postgresql();
-            declared.name.take_if(|_| is_numbered);
-            // Constraints get their generated names in the order in which they are added.
-            let follows = is_numbered && self.later.iter().any(|later| matches!(later, Action::AddConstraint { .. }));
-            if follows || !matches!(&self.rewrite.values[index], Value::Constant(value) if !value.is_null()) {
+            let declared = Declared::not_null(table, constraints, &name)?;
+            if !matches!(&self.rewrite.values[index], Value::Constant(value) if !value.is_null()) {
                 self.later.push(Action::AddConstraint { declared, not_valid: false });
                 continue;
             }

@@ -106,7 +106,7 @@ pub(super) struct NewKey {
 
 pub(super) fn not_supported() -> Error {
     Error::unsupported(
-        "of ALTER TABLE these forms are supported: RENAME TO …, ADD COLUMN …, DROP COLUMN …, RENAME COLUMN … TO …, \
+        "of ALTER TABLE these forms are supported: RENAME TO …, SWAP WITH …, ADD COLUMN …, DROP COLUMN …, RENAME COLUMN … TO …, \
          ALTER COLUMN … TYPE … [USING …], ALTER COLUMN … SET or DROP DEFAULT or NOT NULL, \
          ADD CHECK, UNIQUE, PRIMARY KEY or FOREIGN KEY, ALTER, DROP, RENAME or VALIDATE CONSTRAINT …, \
          ALTER COLUMN … ADD, SET, RESTART or DROP of an identity, ALTER COLUMN … DROP EXPRESSION, \

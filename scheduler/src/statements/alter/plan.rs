@@ -18,10 +18,7 @@ use ancho_core::{
 };
 use ancho_planner::catalog::aggregates::check_filters;
 use arrow::datatypes::Field;
-use datafusion::{
-    execution::SessionState,
-    logical_expr::sqlparser::ast::{ColumnDef, DropBehavior},
-};
+use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::ColumnDef};
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{
@@ -137,11 +134,8 @@ impl Plan {
                 if is_new { self.keep_collation(session, &column.definition) } else { Ok(()) }
             }
             Action::DropColumn { name, if_exists: true, .. } if self.table().schema.0.index_of(name).is_err() => Ok(()),
-            Action::DropColumn { name, behavior, .. } => {
-                let cascades = *behavior == Some(DropBehavior::Cascade);
-                if cascades || SqlDialect::of(session.config()).is_postgresql() {
-                    self.drop_indexes_of(state, name)?;
-                }
+            Action::DropColumn { name, .. } => {
+                self.drop_indexes_of(state, name)?;
                 if self.adds_columns && self.table().schema.0.fields().len() == 1 {
                     self.keeps_dropped = true;
                     return self.change(state, ColumnChange::Rename { name: name.clone(), to: DROPPED.to_owned() });
@@ -154,7 +148,7 @@ impl Plan {
                 self.change_type(session, state, &plain, using.as_deref()).boxed().await?;
                 self.keep_collation(session, column)
             }
-            Action::DropNotNull(column) => self.drop_not_null(session, state, column),
+            Action::DropNotNull(column) => self.drop_not_null(state, column),
             Action::Edit(edit) => match edit.command(session, state, self.table()).boxed().await? {
                 Some(command) => self.take(command),
                 None => Ok(()),
@@ -254,7 +248,7 @@ impl Plan {
         self.take(Command::AlterConstraints(Box::new(change)))
     }
 
-    fn drop_not_null(&mut self, session: &SessionState, state: &ClusterState, column: &String) -> Result<()> {
+    fn drop_not_null(&mut self, state: &ClusterState, column: &String) -> Result<()> {
         let (table, mut change) = (self.table(), unchanged(self.table())?);
         let field = Field::clone(Shape::of(table).column(column)?);
         let refused = |why: &str| Error::invalid(format!("column {column} of table {} {why}", table.name));
@@ -264,13 +258,9 @@ impl Plan {
         if table.generation()?.identities.get(column).is_some_and(|identity| identity.serial.is_none()) {
             return Err(refused("is an identity column").with(Condition::Syntax));
         }
-        // The name that `ADD COLUMN … NOT NULL` gives its check in the dialect `ancho`.
-        let added =
-            (!SqlDialect::of(session.config()).is_postgresql()).then(|| format!("{}_{column}_check", table.name.table));
         let count = change.constraints.named.len();
         change.constraints.named.retain(|name, found| {
-            let stands_for_it = name.ends_with("_not_null") || Some(name) == added.as_ref();
-            !(stands_for_it && found.rejects_null() && found.columns.contains(column))
+            !(name.ends_with("_not_null") && found.rejects_null() && found.columns.contains(column))
         });
         if change.constraints.named.len() < count {
             self.take(Command::AlterConstraints(Box::new(change)))?;

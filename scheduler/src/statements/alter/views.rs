@@ -1,5 +1,5 @@
-//! The views that a change of their table concerns: they go with a column that is dropped with `CASCADE`. In the dialect
-//! `postgresql` they follow a rename, and keep a column from being converted.
+//! The views that a change of their table concerns: they go with a column that is dropped with `CASCADE`,
+//! follow a rename, and keep a column from being converted.
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_control::state::{
@@ -9,6 +9,7 @@ use ancho_core::{
     alter::ColumnChange,
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Result},
+    release::ClusterVersion,
     spec::query::StoredQuery,
 };
 use ancho_frontend::caller::Caller;
@@ -46,7 +47,12 @@ fn with_unnamed_key<'a>(state: &'a ClusterState, name: &TableName) -> Option<&'a
 }
 
 impl StatementContext {
-    /// Renames a table or a view of any kind. In the dialect `postgresql`, views follow and a primary key keeps its name.
+    /// Until tables can be swapped, programs of the dialect `ancho` do that by renames.
+    fn views_follow(&self, state: &ClusterState) -> bool {
+        state.cluster_version() >= ClusterVersion::V5 || self.dialect().is_postgresql()
+    }
+
+    /// Renames a table or a view of any kind. Views follow, and a primary key keeps its name.
     pub(crate) fn rename_relation<'a>(&'a self, command: Command, caller: &'a Caller) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
             let names = match &command {
@@ -62,7 +68,7 @@ impl StatementContext {
                 let is_read = !state.dependent_views(&BTreeSet::from([name.clone()])).is_empty();
                 state.has_relation(name) && (is_read || with_unnamed_key(&state, name).is_some())
             };
-            let Some((name, to)) = names.filter(|(name, _)| self.dialect().is_postgresql() && has_more(name)) else {
+            let Some((name, to)) = names.filter(|(name, _)| self.views_follow(&state) && has_more(name)) else {
                 return self.define(command, caller).await;
             };
             let command = &command;
@@ -103,8 +109,8 @@ impl StatementContext {
     /// Whether [`Self::update_views`] may have something to do.
     pub(super) fn concerns_views(&self, state: &ClusterState, table: &Table, actions: &[Action], copies: bool) -> bool {
         let concerns = |action: &Action| match action {
-            Action::RenameColumn { .. } => self.dialect().is_postgresql(),
-            Action::ChangeType { .. } => copies && self.dialect().is_postgresql(),
+            Action::RenameColumn { .. } => self.views_follow(state),
+            Action::ChangeType { .. } => copies,
             Action::DropColumn { behavior, .. } => behavior.is_some(),
             _ => false,
         };
@@ -129,7 +135,7 @@ impl StatementContext {
                 match action {
                     Action::RenameColumn { name, to } if table.schema.0.index_of(name).is_ok() => {
                         let state = with_table(&*self.state().await?, table.clone());
-                        for view in readers(&state, &table.name)?.iter().filter(|_| self.dialect().is_postgresql()) {
+                        for view in readers(&state, &table.name)?.iter().filter(|_| self.views_follow(&state)) {
                             // A view that lacks a column may be waiting for this one to take its name.
                             if let Some(edited) = view_text::with_column(&state, view, &table, (name, to))?
                                 && !self.lacks_column(&state, &view.name).boxed().await
@@ -147,7 +153,7 @@ impl StatementContext {
                         self.drop_users(&table, name, *behavior).boxed().await?;
                     }
                     // A view goes on working over a wider type.
-                    Action::ChangeType { column, .. } if copies && self.dialect().is_postgresql() => {
+                    Action::ChangeType { column, .. } if copies => {
                         let name = folded(&column.name);
                         if let Some(view) = self.users_of(&table, &name).boxed().await?.first() {
                             let text = format!(
@@ -220,7 +226,7 @@ impl StatementContext {
     }
 
     /// Binds the query of a view of any kind, whoever may read it.
-    async fn plan_view(&self, state: &Arc<ClusterState>, name: &TableName) -> Result<()> {
+    pub(super) async fn plan_view(&self, state: &Arc<ClusterState>, name: &TableName) -> Result<()> {
         let view = view_of(state, name)?;
         let query = ViewQuery::parse(&view.sql, &Names::View(&view))?;
         let dialect = Arc::new(SqlDialect::of_stored(&view.sql).0);

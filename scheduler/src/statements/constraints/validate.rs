@@ -114,11 +114,7 @@ impl StatementContext {
         };
         // What is bound to fail does so before writers notice anything.
         let is_taken = find(&state, table, name)?.is_some() && trial.constraints.named.get(name) != Some(constraint);
-        if is_taken
-            && constraint.kind() == ConstraintKind::Unique
-            && table.has_index(name)
-            && self.dialect().is_postgresql()
-        {
+        if is_taken && constraint.kind() == ConstraintKind::Unique && table.has_index(name) {
             return Err(Error::already_exists(format!("index {name} already exists")).naming(&name));
         }
         declare(&state, table, &mut trial)?;

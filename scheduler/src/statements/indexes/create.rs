@@ -123,8 +123,7 @@ impl CreateIndex {
             let error = Error::invalid(format!("column {} of table {} does not exist", folded(column), table.name));
             return Err(error.with(Condition::UnknownColumn).at(column.span));
         }
-        let is_postgresql = engine.dialect().is_postgresql();
-        let is_taken = |name: &str| self.is_taken(&state, &table, name, is_postgresql);
+        let is_taken = |name: &str| self.is_taken(&state, &table, name);
         let name = match &self.name {
             Some(name) if is_taken(name) && self.if_not_exists => return Ok(0),
             Some(name) if is_taken(name) => {
@@ -140,8 +139,7 @@ impl CreateIndex {
         }
         let Some(columns) = self.form.key_columns() else { return self.store(engine, caller, name).await };
         if self.is_unique {
-            let own_name = (self.name.is_some() || is_postgresql || !self.form.is_plain()).then(|| name.clone());
-            let constraint = Declared { name: own_name, rule: Rule::Unique(columns) };
+            let constraint = Declared { name: Some(name.clone()), rule: Rule::Unique(columns) };
             engine.add_constraint(table.id, &constraint, true).boxed().await?;
             if self.form.is_plain() {
                 return engine.writer().nothing(&table, caller).await;
@@ -195,13 +193,12 @@ impl CreateIndex {
         edit(engine, &self.table, &Caller::default(), &add).await
     }
 
-    fn is_taken(&self, state: &ClusterState, table: &Table, name: &str, is_postgresql: bool) -> bool {
+    fn is_taken(&self, state: &ClusterState, table: &Table, name: &str) -> bool {
         let full = TableName { schema: table.name.schema.clone(), table: name.to_owned() };
         // `SHOW CREATE TABLE` writes a unique index as a constraint and an index of one name.
         let is_of_other = || state.table_of_any_index(&full.schema, name).is_some_and(|other| other.id != table.id);
         let is_of_key = || !table.primary_key.is_empty() && table.key_name() == name;
-        state.table_of_index(&full.schema, name).is_some()
-            || (is_postgresql && (state.has_relation(&full) || is_of_other() || is_of_key()))
+        state.table_of_index(&full.schema, name).is_some() || state.has_relation(&full) || is_of_other() || is_of_key()
     }
 
     /// As PostgreSQL chooses it.
@@ -227,7 +224,6 @@ impl CreateIndex {
         check_name(name)?;
         let finds_values = [BTREE, "hash"].contains(&self.form.method.as_str()) && self.form.predicate.is_none();
         let columns = self.form.key_columns().filter(|_| finds_values);
-        let must_be_used = self.form.is_plain() && !engine.dialect().is_postgresql();
         let add = |state: &ClusterState, table: &Table, change: &mut ConstraintChange| {
             if state.table_of_index(&table.name.schema, name).is_some() {
                 return Err(Error::already_exists(format!("index {name} already exists")).naming(&name));
@@ -235,7 +231,6 @@ impl CreateIndex {
             let why = match columns.as_ref().map(|columns| add_index(state, table, change, name, columns)) {
                 Some(Ok(())) if self.form.is_plain() => return Ok(()),
                 Some(Ok(())) => return self.describe(change, name),
-                Some(Err(error)) if must_be_used => return Err(error),
                 Some(Err(error)) => error.message,
                 None => "only a btree or hash index over columns, without WHERE, is".to_owned(),
             };

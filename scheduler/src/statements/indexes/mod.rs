@@ -212,7 +212,7 @@ impl IndexChange {
             if matches!(self, Self::Drop) { error.with(Condition::UnknownObject) } else { error }
         };
         let Some(table) = table_of(&state, index) else {
-            if engine.dialect().is_postgresql() && state.has_relation(index) {
+            if state.has_relation(index) {
                 return Err(Error::invalid(format!("{index} is not an index")).with(Condition::WrongObjectType));
             }
             return if if_exists { Ok(0) } else { Err(missing()) };
@@ -220,11 +220,7 @@ impl IndexChange {
         // Release 0.2.0 knows no index of a constraint, and programs may rely on `IF EXISTS` to skip it.
         if matches!(self, Self::Drop) && !table.constraints()?.index_forms().contains_key(&index.table) {
             let text = format!("index {} belongs to a constraint of table {}; drop that", index.table, table.name);
-            return match (if_exists, engine.dialect().is_postgresql()) {
-                (true, _) => Ok(0),
-                (false, true) => Err(Error::invalid(text).with(Condition::HasDependents)),
-                (false, false) => Err(missing()),
-            };
+            return if if_exists { Ok(0) } else { Err(Error::invalid(text).with(Condition::HasDependents)) };
         }
         if let Self::Rename(to) = self
             && !table.primary_key.is_empty()

@@ -119,6 +119,7 @@ statements! {
     AlterMaterialized, Command, "ALTER MATERIALIZED VIEW";
     DropMaterialized, Command, "DROP MATERIALIZED VIEW";
     Refresh, Data, "REFRESH MATERIALIZED VIEW", "[CONCURRENTLY] name [WITH [NO] DATA]";
+    Exchange, Command, "EXCHANGE", "TABLES table AND table";
     Create, Command, "CREATE";
     Alter, Command, "ALTER";
     Drop, Command, "DROP";
