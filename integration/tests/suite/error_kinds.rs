@@ -45,11 +45,11 @@ const OTHER_PHRASES: &[&str] = &[
 type Form = (&'static str, &'static str);
 
 /// On the scheduler, and on an executor.
-const CASTS: &[Form] = &[("SELECT CAST('?' AS INT)", "22018"), ("SELECT CAST(s AS INT) FROM v WHERE id = #", "22018")];
+const CASTS: &[Form] = &[("SELECT CAST('?' AS INT)", "22P02"), ("SELECT CAST(s AS INT) FROM v WHERE id = #", "22P02")];
 
 const OTHER_FORMS: &[Form] = &[
     ("SELECT CAST(s AS DATE) FROM v WHERE id = #", "22007"),
-    ("SELECT CAST(s AS INT) AS n, count(*) FROM v WHERE id = # GROUP BY n", "22018"),
+    ("SELECT CAST(s AS INT) AS n, count(*) FROM v WHERE id = # GROUP BY n", "22P02"),
     ("SELECT assert(FALSE, '?')", "42000"),
     ("SELECT assert(id < 0, s) FROM v WHERE id = #", "42000"),
     ("SELECT digest(s, '?') FROM v", "42000"),
@@ -59,9 +59,9 @@ const OTHER_FORMS: &[Form] = &[
     ("SELECT \"?\"(1)", "42883"),
     ("SELECT * FROM \"?\"", "42P01"),
     ("SELECT sum(id) OVER (ORDER BY CAST(id AS INT) RANGE '?' PRECEDING) FROM v", "42000"),
-    ("SHOW \"?\"", "42000"),
-    ("INSERT INTO v (id) VALUES ('?')", "22018"),
-    ("INSERT INTO v (id) SELECT CAST(s AS BIGINT) FROM v WHERE id = #", "22018"),
+    ("SHOW \"?\"", "42704"),
+    ("INSERT INTO v (id) VALUES ('?')", "22P02"),
+    ("INSERT INTO v (id) SELECT CAST(s AS BIGINT) FROM v WHERE id = #", "22P02"),
     ("DELETE FROM v WHERE id = # AND assert(id <> #, s)", "42000"),
     ("UPDATE v SET s = '?' WHERE id = -1", "23505"),
 ];

@@ -103,9 +103,9 @@ mod full {
         ("UPDATE d SET size = NULL", "!23514 d_size_check"),
         ("ALTER TABLE d ADD COLUMN bad INT DEFAULT 0 CHECK (bad > 0)", "!23514 d_bad_check"),
         ("SELECT bad FROM d", "!42703 bad"),
-        ("CREATE TABLE x (a INT DEFAULT 'one')", "!22018 DEFAULT of column a"),
-        ("CREATE TABLE x (a UUID DEFAULT 'one')", "!22018 DEFAULT of column a"),
-        ("CREATE TABLE x (a JSON DEFAULT '{')", "!22018 DEFAULT of column a"),
+        ("CREATE TABLE x (a INT DEFAULT 'one')", "!22P02 DEFAULT of column a"),
+        ("CREATE TABLE x (a UUID DEFAULT 'one')", "!22P02 DEFAULT of column a"),
+        ("CREATE TABLE x (a JSON DEFAULT '{')", "!22P02 DEFAULT of column a"),
         ("CREATE TABLE x (a INT, b INT DEFAULT a)", "!42703 cannot refer to a column"),
         ("CREATE TABLE x (a INT CHECK (a > random()))", "!42000 volatile"),
         ("CREATE TABLE x (a INT CHECK (a IN (SELECT k FROM d)))", "!42000 subquery"),
@@ -144,11 +144,11 @@ mod full {
              CONSTRAINT c_check CHECK (a < \"z\")\n)\nWITH (indexes = 'z');\nCREATE INDEX \"By z\" ON whole (z)",
         ),
         ("DROP INDEX by_b", "0"),
-        ("DROP INDEX by_b", "!42P01 index by_b"),
+        ("DROP INDEX by_b", "!42704 index by_b"),
         ("DROP INDEX IF EXISTS by_b", "0"),
         ("INSERT INTO c VALUES (0, 3)", "1"),
         ("ALTER TABLE c DROP COLUMN z", "0"),
-        ("ALTER TABLE c DROP CONSTRAINT c_check", "!42P01 c_check"),
+        ("ALTER TABLE c DROP CONSTRAINT c_check", "!42704 c_check"),
     ];
 
     const UPSERTS: &[(&str, &str)] = &[

@@ -1,4 +1,4 @@
-//! Everyday mistakes: PostgreSQL's errors in its dialect, and the released ones in the dialect `ancho`.
+//! Everyday mistakes: PostgreSQL's errors, on each port and in both dialects.
 use ancho_integration::client::Client as Flight;
 use anyhow::{Context, Result};
 use tokio_postgres::{Client, Error};
@@ -26,17 +26,17 @@ pub(super) async fn differences(ancho: &Client, oracle: &Client) -> Vec<String> 
 
 /// Errors of the cluster state, the planner and an executor, on the tables of `mistakes.sql`.
 pub(super) async fn check_flight(flight: &Flight) -> Result<()> {
-    for (sql, states, text) in [
-        ("CREATE SCHEMA errs", ["42P07", "42P06"], "schema errs already exists at Line: 1, Column: 15"),
-        ("UPDATE errs.p SET age = 1, age = 2", ["42701", "42601"], "column age is set twice at Line: 1, Column: 28"),
-        ("DELETE FROM errs.p WHERE name::int = 1 AND id < 2", ["22018", "22P02"], "'ann' cannot be read as Int32"),
+    for (sql, state, text) in [
+        ("CREATE SCHEMA errs", "42P06", "schema errs already exists at Line: 1, Column: 15"),
+        ("UPDATE errs.p SET age = 1, age = 2", "42601", "column age is set twice at Line: 1, Column: 28"),
+        ("DELETE FROM errs.p WHERE name::int = 1 AND id < 2", "22P02", "'ann' cannot be read as Int32"),
         (
             "UPDATE errs.p SET age = -1",
-            ["23514"; 2],
+            "23514",
             "a row of table errs.p violates constraint p_age_check: CHECK (age >= 0)",
         ),
     ] {
-        for (dialect, state) in ["ancho", "postgresql"].into_iter().zip(states) {
+        for dialect in ["ancho", "postgresql"] {
             flight.update(&format!("SET dialect = '{dialect}'")).await?;
             let error = flight.update(sql).await.err().context(sql)?.error;
             assert_eq!(error.sqlstate(), state, "{dialect}: {sql}");

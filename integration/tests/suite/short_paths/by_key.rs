@@ -70,8 +70,8 @@ const STATEMENTS: [(&str, Result<i64, &str>, bool); 29] = [
         Ok(1),
         SHORT,
     ),
-    ("UPDATE @.u SET other = 'no UUID' WHERE k = 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11'", Err("22018"), ORDINARY),
-    ("DELETE FROM @.u WHERE k = 'no UUID'", Err("22018"), ORDINARY),
+    ("UPDATE @.u SET other = 'no UUID' WHERE k = 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11'", Err("22P02"), ORDINARY),
+    ("DELETE FROM @.u WHERE k = 'no UUID'", Err("22P02"), ORDINARY),
 ];
 
 struct Paths<'a> {
