@@ -212,13 +212,12 @@ impl Connection {
         }
     }
 
-    /// Rolls an open transaction back, and prints what stays of it. Returns whether there was one.
+    /// Rolls an open transaction back. Returns whether there was one.
     pub(crate) async fn leave_transaction(&mut self) -> bool {
         let open = self.in_transaction();
         if open {
             // Without an answer the cluster ends it by itself.
             let _ = self.transaction(TransactionWord::RollBack).await;
-            self.print_notices();
         }
         open
     }
@@ -247,6 +246,7 @@ impl Connection {
         match (word, open) {
             (TransactionWord::Begin, None) => {
                 self.transaction = Some(self.read(|mut client| async move { client.begin_transaction().await }).await?);
+                self.session.begin();
                 Ok(())
             }
             (TransactionWord::Begin, open) => {
@@ -254,15 +254,21 @@ impl Connection {
                 Err(Error::invalid("a transaction is open already; end it by COMMIT or ROLLBACK"))
             }
             (_, None) => Err(Error::invalid("no transaction is open; BEGIN begins one")),
-            (TransactionWord::Commit, Some(id)) => self.commit(id).await,
-            (TransactionWord::RollBack, Some(id)) => self.roll_back(id).await,
+            (TransactionWord::Commit, Some(id)) => {
+                let outcome = self.commit(id).await;
+                self.session.end(outcome.is_ok());
+                outcome
+            }
+            (TransactionWord::RollBack, Some(id)) => {
+                self.session.end(false);
+                self.roll_back(id).await
+            }
         }
     }
 
     async fn roll_back(&mut self, id: Bytes) -> Result<()> {
-        let notices = self.notices.clone();
         self.call(|link| {
-            let (mut client, id) = (link.noticing(&notices), id.clone());
+            let (mut client, id) = (link.client, id.clone());
             async move { client.end_transaction(id, EndTransaction::Rollback).await }
         })
         .await

@@ -6,6 +6,8 @@ pub(super) struct Session {
     /// The statements that give a new session the same settings, in order.
     pub(super) settings: Vec<String>,
     pub(super) has_temporary_tables: bool,
+    /// The settings at the begin of the open transaction, and at each of its savepoints, with their names.
+    saved: Vec<(String, Vec<String>)>,
 }
 
 impl Session {
@@ -15,8 +17,15 @@ impl Session {
         let words: Vec<String> = words.take(8).map(|token| token.text.to_ascii_uppercase()).collect();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         match words.as_slice() {
-            ["RESET", "ALL"] => {
-                self.settings.retain(|earlier| matches!(Verb::of(earlier), Verb::Prepare | Verb::Deallocate))
+            ["RESET", "ALL"] => self.settings.retain(|earlier| is_about_prepared(earlier)),
+            ["SAVEPOINT", ..] => self.saved.push((savepoint(sql), self.settings.clone())),
+            [verb @ ("RELEASE" | "ROLLBACK"), ..] => {
+                let name = savepoint(sql);
+                match self.saved.iter().rposition(|(saved, _)| *saved == name) {
+                    Some(at) if *verb == "RELEASE" => self.saved.truncate(at),
+                    Some(at) => self.roll_back_to(at),
+                    None => {}
+                }
             }
             ["DISCARD", "ALL"] => *self = Self::default(),
             ["PREPARE" | "DEALLOCATE", ..] => self.settings.push(sql.to_owned()),
@@ -33,10 +42,40 @@ impl Session {
         }
     }
 
+    pub(super) fn begin(&mut self) {
+        self.saved = vec![(String::new(), self.settings.clone())];
+    }
+
+    /// Ends a transaction. Its settings last only if it is committed.
+    pub(super) fn end(&mut self, is_committed: bool) {
+        if !is_committed {
+            self.roll_back_to(0);
+        }
+        self.saved.clear();
+    }
+
+    fn roll_back_to(&mut self, at: usize) {
+        self.saved.truncate(at + 1);
+        let Some((_, saved)) = self.saved.get(at) else { return };
+        self.settings.retain(|sql| is_about_prepared(sql));
+        self.settings.splice(..0, saved.iter().filter(|sql| !is_about_prepared(sql)).cloned());
+    }
+
     /// Whether any new session would do as well.
     pub(super) fn is_empty(&self) -> bool {
         self.settings.is_empty() && !self.has_temporary_tables
     }
+}
+
+/// Prepared statements outlast `RESET ALL` and a rollback.
+fn is_about_prepared(sql: &str) -> bool {
+    matches!(Verb::of(sql), Verb::Prepare | Verb::Deallocate)
+}
+
+/// The savepoint that a statement ends with.
+fn savepoint(sql: &str) -> String {
+    let name = significant(sql).filter(|token| !token.is(";")).last().map_or("", |token| token.text);
+    if name.starts_with('"') { name.trim_matches('"').to_owned() } else { name.to_lowercase() }
 }
 
 /// Whether a statement sets a mode of the open transaction, which ends with that.
@@ -64,6 +103,18 @@ mod tests {
         let session = after(&["use a", "/* c */ SET timezone = 'UTC'", "update t set v = 1", "use b", "use a"]);
         assert_eq!(session.settings, ["/* c */ SET timezone = 'UTC'", "use b", "use a"]);
         assert!(after(&["use a", "reset all", "create table temp (temporary int)"]).is_empty());
+    }
+
+    #[test]
+    fn settings_that_were_rolled_back_are_not_restored() {
+        let mut session = after(&["use a"]);
+        session.begin();
+        for sql in ["use b", "SAVEPOINT S", "use c", "prepare p as select 1", "rollback to \"s\";"] {
+            session.record(sql);
+        }
+        assert_eq!(session.settings, ["use a", "use b", "prepare p as select 1"]);
+        session.end(false);
+        assert_eq!(session.settings, ["use a", "prepare p as select 1"]);
     }
 
     #[test]
