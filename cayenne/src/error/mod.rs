@@ -211,6 +211,8 @@ pub enum Error {
         base: u64,
         /// An example of what both have changed.
         detail: String,
+        /// The other write added a key that this one needs to be new.
+        is_key_taken: bool,
     },
     /// Files changed while their rows were being rewritten.
     #[error("{place}: files were not replaced, because {detail}; nothing has changed, start again")]

@@ -10,7 +10,7 @@ use super::times::Times;
 /// What happens to rows whose key is there already, in the table or earlier in the same write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum KeyRule {
-    /// The row that arrives last replaces the others, as by SQL `INSERT`.
+    /// The row that arrives last replaces the others.
     LastArrival,
     /// The row with the newest time stays; of several the one that arrived last. NULL is older than any time.
     NewestTime,

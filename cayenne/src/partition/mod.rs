@@ -452,7 +452,12 @@ impl Inner {
 
     /// The error of a write that a later one got in the way of.
     pub(crate) fn conflict(&self, write_id: Uuid, base: u64, detail: String) -> Error {
-        Error::WriteConflict { place: Arc::clone(&self.place), write_id, base, detail }
+        Error::WriteConflict { place: Arc::clone(&self.place), write_id, base, detail, is_key_taken: false }
+    }
+
+    pub(crate) fn key_taken(&self, write_id: Uuid, base: u64, key: &str) -> Error {
+        let detail = format!("the key {key} has been added");
+        Error::WriteConflict { place: Arc::clone(&self.place), write_id, base, detail, is_key_taken: true }
     }
 
     pub(crate) fn missing(&self, file: &str) -> Error {

@@ -249,10 +249,10 @@ fn publish(
             return Err(Error::VersionConflict { place: place(), write_id, asked: version, current });
         }
         let hides = by_key.as_ref().map(|(_, effects)| effects.deletes()).unwrap_or_default();
-        match by_key.as_ref().and_then(|(_, effects)| effects.refused.as_ref()) {
-            Some(key) => Err(key_is_there(key)),
-            None => state.plan_publish(write_id, version, &hides),
+        if let Some(key) = by_key.as_ref().and_then(|(_, effects)| effects.refused.as_ref()) {
+            return Err(inner.key_taken(write_id, base_version, key));
         }
+        state.plan_publish(write_id, version, &hides)
     };
     let change = planned.map_err(|detail| inner.conflict(write_id, base_version, detail))?;
     let now_ms = inner.options.clock.now_ms();
@@ -274,10 +274,6 @@ fn publish(
     }
     inner.step(Step::Published)?;
     Ok(Some(committed))
-}
-
-pub(crate) fn key_is_there(key: &str) -> String {
-    format!("the key {key} has been added")
 }
 
 fn rebase(
@@ -307,7 +303,7 @@ fn rebase(
         }
     }
     if let Some(key) = effects.as_ref().and_then(|effects| effects.refused.as_ref()) {
-        return Err(inner.conflict(write_id, record.base_version, key_is_there(key)));
+        return Err(inner.key_taken(write_id, record.base_version, key));
     }
     let counts = effects.map(|effects| effects.counts);
     inner.step(Step::Rebase)?;

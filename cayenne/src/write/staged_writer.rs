@@ -12,7 +12,6 @@ use roaring::RoaringTreemap;
 use uuid::Uuid;
 
 use self::updates::Updates;
-use super::publish::key_is_there;
 use super::transaction::{EARLIER_GONE, TransactionPart, TransactionSummary};
 use super::uncommitted::extended;
 use crate::error::{Error, Result};
@@ -473,7 +472,7 @@ impl Partition {
             if let Some(key) = effects.refused {
                 // It may have been added since the version that the write was made from: then nobody is at fault.
                 return Err(if staged.base_version < pin.version() {
-                    self.inner.conflict(write_id, staged.base_version, key_is_there(&key))
+                    self.inner.key_taken(write_id, staged.base_version, &key)
                 } else {
                     duplicate(&self.inner, key, false)
                 });

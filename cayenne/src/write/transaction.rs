@@ -15,7 +15,6 @@ use futures::StreamExt;
 use roaring::RoaringTreemap;
 use uuid::Uuid;
 
-use super::publish::key_is_there;
 use super::staged_writer::duplicate;
 use crate::error::{Error, Result};
 use crate::format::deletion_vector::DeletionVector;
@@ -149,7 +148,11 @@ impl Partition {
                     Ok(before) => keys_changed(keyed, &before, &pin, staged, &none()).await?,
                     Err(_) => true,
                 };
-            return if is_race { conflict(key_is_there(&key)) } else { Err(duplicate(&self.inner, key, false)) };
+            return Err(if is_race {
+                self.inner.key_taken(write_id, part.snapshot, &key)
+            } else {
+                duplicate(&self.inner, key, false)
+            });
         }
         staged.hide(&effects.deletes());
         let keys = write.keys.and_then(|keys| match rule {

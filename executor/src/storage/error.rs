@@ -39,6 +39,9 @@ pub(crate) fn from_storage(doing: &str, error: cayenne::Error) -> Error {
         | E::NoKey { .. }
         | E::ValueOutOfRange { .. } => ErrorKind::Invalid,
         E::Format { .. } | E::ManifestFormat { .. } | E::KeyEncoding { .. } => ErrorKind::Unsupported,
+        E::WriteConflict { is_key_taken: true, .. } => {
+            return Error::conflict(format!("{doing}: {error}")).with_taken_key();
+        }
         E::WriteInProgress { .. }
         | E::WriteSealed { .. }
         | E::VersionConflict { .. }
@@ -90,8 +93,8 @@ fn refused_rows(error: &cayenne::Error) -> Option<Error> {
     let (condition, text) = match error {
         E::DuplicateKey { place, key, within } => {
             let who = if *within { "two rows would get the key" } else { "another row has the key" };
-            let text = format!("table {}: {who} {key}; nothing was changed: a key is in one row only", place.table);
-            (Condition::DuplicateKey, text)
+            let text = format!("table {}: {who} {key}; nothing was changed", place.table);
+            return Some(Error::invalid(text).with(Condition::DuplicateKey).with_taken_key());
         }
         E::NullInKey { place, column, .. } => {
             let text = format!(

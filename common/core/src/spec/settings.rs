@@ -8,8 +8,8 @@ use crate::{
     table::{
         fields::{KeyPath, Problems, kind, scalar},
         table_options::{
-            CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, OptionSpec, SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, TableOptions,
-            check_param, durability, moot, snapshots::SnapshotPolicy,
+            CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, ON_CONFLICT, OptionSpec, SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS,
+            TableOptions, check_param, durability, moot, snapshots::SnapshotPolicy,
         },
     },
 };
@@ -56,7 +56,10 @@ pub fn contradictions(params: &BTreeMap<String, String>) -> Vec<(&'static str, S
         .then(|| (CLUSTER_BY, "it cannot be combined with `sort_columns`: remove one of them".to_owned()));
     let unbounded = (params.contains_key(MEMORY_LIMIT) && !options.in_memory)
         .then(|| (MEMORY_LIMIT, "it is a setting of datasets with `mode: memory`: remove it".to_owned()));
+    let unsought = (options.replaces_rows && !options.detects_conflicts)
+        .then(|| (ON_CONFLICT, "`pk_conflict_detection = none` replaces no row: remove one of them".to_owned()));
     twice
+        .chain(unsought)
         .chain(both)
         .chain(unbounded)
         .chain(snapshot_location(params).err())

@@ -26,6 +26,8 @@ pub(super) struct Details {
     pub(super) call: Option<(String, String)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) file: Option<FileFault>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_key_taken: bool,
 }
 
 /// What was wrong with a source file.
@@ -49,6 +51,18 @@ impl Error {
     #[must_use]
     pub fn file_fault(&self) -> Option<FileFault> {
         self.details.as_ref()?.file
+    }
+
+    /// The same error about a new row whose primary key another row has.
+    #[must_use]
+    pub fn with_taken_key(self) -> Self {
+        self.edited(|details| details.is_key_taken = true)
+    }
+
+    /// Whether another row has the primary key of a new one. It is a `Conflict` if that row came during the write.
+    #[must_use]
+    pub fn is_key_taken(&self) -> bool {
+        self.details.as_ref().is_some_and(|details| details.is_key_taken)
     }
 
     /// Replaces the message, and drops the position and the names that it had.

@@ -40,6 +40,8 @@ pub use self::{
 
 /// The table option that datasets have as a key of their own.
 pub const TIME_COLUMN: &str = "time_column";
+/// The option that says whether a new row replaces the one with its primary key.
+pub const ON_CONFLICT: &str = "on_conflict";
 /// The table option that lists secondary indexes, which datasets have as a map of their own.
 pub const INDEXES: &str = "indexes";
 /// The option that lists the columns that compaction sorts by.
@@ -158,8 +160,12 @@ table_options! {
     undo_retention: Option<Duration> = None, "the cluster's: `1d` with an object store, else 0";
     UNDO_RETENTION, General, Allowed, Custom("a duration up to `90d`", undo::parse_retention);
 
-    /// if a dataset's source repeats a primary key, the row with the latest time wins. SQL writes, such as `INSERT`, ignore it:
-    /// the last row written wins, so it decides nothing in a table created by SQL
+    /// whether an insert or a load of a primary key that exists fails, or [replaces the row](tables/upserts.md). Datasets always replace it
+    replaces_rows: bool = false, "`error`";
+    ON_CONFLICT, General, Allowed, Words(&[("error", false), ("replace", true)]);
+
+    /// the [version of a row](tables/upserts.md#keeping-the-newest-row): of the rows with one primary key, the one with the greatest
+    /// value stays. In a dataset it decides only among the rows of the source. To change it, `ALTER TABLE` copies the table
     time_column: Option<String> = None, "none";
     TIME_COLUMN, General, Fixed, Custom("an integer, date or timestamp column", parse_column);
 
