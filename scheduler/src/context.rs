@@ -616,9 +616,30 @@ impl StatementContext {
         };
         if let Err(failure) = &mut written {
             let error = Box::pin(self.writer.unless_replaced(failure.error.clone(), table)).await;
-            failure.error = self.hide_values(error, &table.name, matches!(kind, WriteKind::Change(_)));
+            let reads = attempt.session().config().get_extension::<Reads>();
+            let has_read = reads.is_some_and(|reads| reads.set.table_ids().contains(&table.id));
+            failure.error = self.write_error(error, (state, table), kind, has_read);
         }
         written
+    }
+
+    /// What a client is told of a write that failed. One that `has_read` its table may avoid a key in another run.
+    pub(crate) fn write_error(
+        &self,
+        mut error: Error,
+        (state, table): (&ClusterState, &Table),
+        kind: WriteKind<'_>,
+        has_read: bool,
+    ) -> Error {
+        if kind == WriteKind::Append
+            && !has_read
+            && !crate::write::key_rule::replaces(state, table, self.dialect())
+            && self.transaction().is_none_or(|transaction| transaction.only_inserts(table.id))
+        {
+            error = crate::write::key_rule::lost_key(error, &table.name.shown());
+        }
+        let error = self.hide_values(error, &table.name, matches!(kind, WriteKind::Change(_)));
+        crate::write::key_rule::with_remedy(error, state, table, kind)
     }
 
     /// Runs `work` on the newest state until it does not fail for a reason that passes.

@@ -2,7 +2,7 @@
 use std::collections::BTreeSet;
 
 use ancho_control::state::{Access, ClusterState, Owned, Privilege, TableName, functions::Signature};
-use ancho_core::{alter::visible, dialect::SqlDialect, error::Result, identity::Role, spec::settings::keeps_repeats};
+use ancho_core::{alter::visible, dialect::SqlDialect, error::Result, identity::Role};
 use ancho_frontend::request::{Principal, RequestContext};
 use ancho_planner::catalog::policies::Action;
 
@@ -235,9 +235,12 @@ impl Need {
             }),
             Self::Columns(name, mentions) => mentions.check(name, access, state),
             Self::Upsert(name) => match state.table(name) {
-                // A duplicate key is an error there, but a source may hold a row that the table lacks.
-                Some(table) if dialect.is_postgresql() && !table.writes().reach_source() => Ok(()),
-                Some(table) if !table.primary_key.is_empty() && !keeps_repeats(&table.params) => {
+                // A source may hold a row that the table lacks.
+                Some(table)
+                    if crate::write::key_rule::replaces(state, table, dialect)
+                        || (table.writes().reach_source()
+                            && table.replaces_rows(state.cluster_version()).is_some()) =>
+                {
                     let why = "a new row replaces the stored one of its key, unless INSERT says ON CONFLICT DO NOTHING";
                     access.require(Privilege::Update, name).map_err(|error| error.context(why))
                 }

@@ -1,7 +1,13 @@
 //! Ancho's own entries in the `options` of a bulk ingestion.
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    error::{Error, Result},
+    table_options::{ON_CONFLICT, TIME_COLUMN, check_table_option},
+};
 use arrow_flight::FlightData;
 use datafusion::{execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchStreamAdapter};
 use futures::{Stream, StreamExt, stream, stream::BoxStream};
@@ -17,6 +23,9 @@ pub const END_MARKER: &str = "ancho.end_marker";
 /// In the metadata of a field of strings: the SQL type that its column gets in a new table, such as `JSON` or `UUID`.
 pub const SQL_TYPE: &str = "ancho.sql_type";
 
+/// The table options that an ingestion can state, each behind `ancho.`.
+const TABLE_OPTIONS: [&str; 2] = [ON_CONFLICT, TIME_COLUMN];
+
 /// How the table is to be declared. What is empty was not stated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TableLayout {
@@ -24,20 +33,28 @@ pub struct TableLayout {
     pub partition_by: Vec<String>,
     /// Column names.
     pub primary_key: Vec<String>,
+    /// The table options `on_conflict` and `time_column`.
+    pub params: BTreeMap<String, String>,
 }
 
 impl TableLayout {
     /// From the options of a command, or the schema metadata of [`Ingest::rows`](crate::service::Ingest::rows).
     ///
     /// # Errors
-    /// `Invalid` for a value that is not a JSON array of strings.
+    /// `Invalid` for a value that its option does not take.
     pub fn read(options: &HashMap<String, String>) -> Result<Self> {
         let list = |key: &str| -> Result<Vec<String>> {
             let Some(json) = options.get(key) else { return Ok(Vec::new()) };
             serde_json::from_str(json)
                 .map_err(|e| Error::invalid(format!("the option {key} must be a JSON array of strings: {e}")))
         };
-        Ok(Self { partition_by: list(PARTITION_BY)?, primary_key: list(PRIMARY_KEY)? })
+        let mut params = BTreeMap::new();
+        for name in TABLE_OPTIONS {
+            let Some(value) = options.get(&format!("ancho.{name}")) else { continue };
+            check_table_option(name, value).map_err(|problem| Error::invalid(format!("ancho.{name}: {problem}")))?;
+            params.insert(name.to_owned(), value.clone());
+        }
+        Ok(Self { partition_by: list(PARTITION_BY)?, primary_key: list(PRIMARY_KEY)?, params })
     }
 
     /// The options that state it.
@@ -47,6 +64,7 @@ impl TableLayout {
             .into_iter()
             .filter(|(_, list)| !list.is_empty())
             .map(|(key, list)| (key.to_owned(), serde_json::Value::from(list.clone()).to_string()))
+            .chain(self.params.iter().map(|(name, value)| (format!("ancho.{name}"), value.clone())))
             .collect()
     }
 }
@@ -56,8 +74,10 @@ pub(crate) fn with_layout(
     rows: SendableRecordBatchStream,
     options: &HashMap<String, String>,
 ) -> Result<SendableRecordBatchStream> {
-    let is_unknown =
-        |key: &&String| key.starts_with("ancho.") && ![PARTITION_BY, PRIMARY_KEY, END_MARKER].contains(&key.as_str());
+    let is_unknown = |key: &&String| {
+        key.strip_prefix("ancho.").is_some_and(|name| !TABLE_OPTIONS.contains(&name))
+            && ![PARTITION_BY, PRIMARY_KEY, END_MARKER].contains(&key.as_str())
+    };
     if let Some(key) = options.keys().find(is_unknown) {
         return Err(Error::unsupported(format!("the ingestion option {key} is not supported")));
     }
@@ -113,7 +133,8 @@ mod tests {
 
     #[test]
     fn a_layout_survives_its_options() {
-        let layout = TableLayout { partition_by: vec!["bucket(2, \"a,b\")".into()], primary_key: Vec::new() };
+        let params = BTreeMap::from([(ON_CONFLICT.to_owned(), "replace".to_owned())]);
+        let layout = TableLayout { partition_by: vec!["bucket(2, \"a,b\")".into()], primary_key: Vec::new(), params };
         assert_eq!(TableLayout::read(&layout.options()).unwrap(), layout);
         let wrong = HashMap::from([(PRIMARY_KEY.to_owned(), "id".to_owned())]);
         assert!(TableLayout::read(&wrong).unwrap_err().message.contains(PRIMARY_KEY));

@@ -15,7 +15,10 @@ use ancho_core::{
     snapshot::{names, policy::OPTIONS},
     table_options::SPREAD,
 };
-use ancho_exec::plan::snapshot_scan::{SnapshotPart, SnapshotSource};
+use ancho_exec::plan::{
+    changes::KeyRule,
+    snapshot_scan::{SnapshotPart, SnapshotSource},
+};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
     catalog::{definition::new_table, published::PublishedTable},
@@ -366,7 +369,8 @@ async fn load(
     let id = load.id();
     let written = engine.attempts(|state, attempt| async move {
         let table = loadable(&state, id)?;
-        engine.writer().write(&attempt, &state, &table, plan.clone(), WriteKind::Fill, &Caller::default()).await
+        let writer = engine.writer().with_key_rule(KeyRule::LastArrival);
+        writer.write(&attempt, &state, &table, plan.clone(), WriteKind::Fill, &Caller::default()).await
     });
     load.run(written).await?;
     let state = engine.node().linearizable().await?;

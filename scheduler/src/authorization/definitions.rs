@@ -5,10 +5,11 @@ use ancho_control::state::{Command, NewTable, ObjectChange, TableName};
 use ancho_core::{
     error::Result,
     identity::{ADMIN, Role},
+    release::ClusterVersion,
     snapshot::{SnapshotLocation, address::Address},
     source::Location,
     spec::{ClusterSpec, settings::snapshot_location},
-    table_options::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, cold::names_store},
+    table_options::{ON_CONFLICT, SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, cold::names_store},
 };
 use futures::FutureExt;
 
@@ -50,6 +51,9 @@ impl StatementContext {
 
     /// Checks the options that say where snapshots, journals and cold files go, if they change.
     async fn check_table_options(&self, old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Result<()> {
+        if new.contains_key(ON_CONFLICT) && !old.contains_key(ON_CONFLICT) {
+            self.state().await?.require(ClusterVersion::V5, "the table option on_conflict")?;
+        }
         for (option, value) in new.iter().filter(|(option, value)| old.get(*option) != Some(*value)) {
             let checked = ancho_core::source::Secret::new(value).check_urls();
             checked

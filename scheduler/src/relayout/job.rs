@@ -138,7 +138,7 @@ impl Job<'_> {
             let rows = LogicalPlanBuilder::scan("stored", provider_as_source(Arc::new(AnchoTable::new(table))), None)?
                 .build()?;
             let attempt = attempt.reporting_to(progress);
-            self.engine.writer().write(&attempt, &state, &copy, rows, WriteKind::Append, &Caller::default()).await
+            self.engine.writer().write(&attempt, &state, &copy, rows, WriteKind::Replace, &Caller::default()).await
         });
         tokio::select! {
             written = written => written.map(drop),

@@ -116,6 +116,7 @@ pub async fn create_request(
     if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| !table.primary_key.is_empty()) {
         let name = stored_key_name(&topology.state, &table.name, key_name);
         table.params.extend(name.map(|name| (KEY_NAME.to_owned(), name)));
+        crate::write::key_rule::imply(&topology.state, &mut table.params);
     }
     check_new_partitions(&table.name.to_string(), 0, table.partitions.len())?;
     ancho_planner::catalog::aggregates::check_filters(session, &table.schema.0, &table.params)?;

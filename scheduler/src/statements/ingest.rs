@@ -1,11 +1,12 @@
 //! Rows that a client sends for a table: brought into the table's columns, and routed to the owners from here.
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, NewTable, Table, TableName};
 use ancho_core::{
     alter::check_visible_names,
     error::{Error, Result},
     spec::Writes,
+    table_options::ON_CONFLICT,
 };
 use ancho_exec::plan::changes::WriteForm;
 use ancho_frontend::{
@@ -28,7 +29,7 @@ use crate::{
     context::StatementContext,
     files::parse_type,
     permit::Written,
-    write::{WriteKind, claims::Purpose, drafts::Translation, draws::Draws, load::Begun},
+    write::{WriteKind, claims::Purpose, drafts::Translation, draws::Draws, key_rule, load::Begun},
 };
 
 /// The table that an ingestion creates for rows with this schema.
@@ -37,7 +38,7 @@ use crate::{
 /// A column or the layout is not supported.
 pub fn ingested_table(name: TableName, schema: &Schema, layout: TableLayout) -> Result<NewTable> {
     check_visible_names(schema)?;
-    new_table(name, source_schema(schema), layout.partition_by, layout.primary_key, BTreeMap::new())
+    new_table(name, source_schema(schema), layout.partition_by, layout.primary_key, layout.params)
 }
 
 impl StatementContext {
@@ -64,7 +65,7 @@ impl StatementContext {
                     }
                     None => None,
                 };
-                self.append_rows(&name, ingest, caller).await.map_err(|error| self.hide_values(error, &name, false))
+                self.append_rows(&name, ingest, caller).await
             }
             (true, WhereThere::Replace, _) | (false, _, WhereMissing::Create) => {
                 self.admit_load(&name, ingest.there == WhereThere::Replace).await?;
@@ -85,13 +86,15 @@ impl StatementContext {
             Ok((state, table, Box::new(attempt)))
         });
         let (state, table, attempt) = ready.await?;
-        check_layout(&table, &layout)?;
+        check_layout(&state, &table, &layout)?;
         self.row_policy(&attempt, &table, WriteKind::Append)?;
         if table.writes() == Writes::Through {
-            return Box::pin(self.ingest_through(&table, ingest.rows, caller)).await;
+            let written = Box::pin(self.ingest_through(&table, ingest.rows, caller)).await;
+            return written.map_err(|error| self.hide_values(error, name, false));
         }
         let rows = Box::pin(defaults::complete_stream(attempt.session(), &table, ingest.rows)).await?;
-        self.ingest_replaying((&state, &table), rows, WriteKind::Append, caller).await
+        let appended = self.ingest_replaying((&state, &table), rows, WriteKind::Append, caller).await;
+        appended.map_err(|error| self.write_error(error, (&state, &table), WriteKind::Append, false))
     }
 
     /// Adds rows as a write of their own, or as a part of the transaction.
@@ -155,10 +158,11 @@ impl StatementContext {
     async fn load_rows(&self, name: TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
         Box::pin(self.provide_schema(&name)).await?;
         let schema = ingest.rows.schema();
-        let (columns, layout) =
+        let (columns, mut layout) =
             (Box::pin(self.ingested_columns(&schema)).await?, TableLayout::read(schema.metadata())?);
         check_visible_names(&columns)?;
-        let table = new_table(name.clone(), columns, layout.partition_by, layout.primary_key, BTreeMap::new())?;
+        key_rule::imply(&self.node().state(), &mut layout.params);
+        let table = new_table(name.clone(), columns, layout.partition_by, layout.primary_key, layout.params)?;
         let or_replace = ingest.there == WhereThere::Replace;
         let table = NewTable { or_replace, ..table };
         let Begun::Load(load) = self.begin_table(table).await? else {
@@ -171,7 +175,8 @@ impl StatementContext {
                 Ok((state, table))
             });
             let (state, table) = ready.await?;
-            self.ingest_replaying((&state, &table), ingest.rows, WriteKind::Fill, caller).await
+            let written = self.ingest_replaying((&state, &table), ingest.rows, WriteKind::Fill, caller).await;
+            written.map_err(|error| key_rule::with_remedy(error, &state, &table, WriteKind::Fill))
         };
         let rows = load.run(filled).await?;
         self.name_pending(id, name, or_replace).await.map(|()| rows)
@@ -179,7 +184,20 @@ impl StatementContext {
 }
 
 /// An append may state the layout that the table has, so that one request can both create it and add to it.
-fn check_layout(table: &Table, stated: &TableLayout) -> Result<()> {
+fn check_layout(state: &ClusterState, table: &Table, stated: &TableLayout) -> Result<()> {
+    for (name, value) in &stated.params {
+        let holds = match name.as_str() {
+            ON_CONFLICT => table.replaces_rows(state.cluster_version()) == Some(value == "replace"),
+            _ => table.params.get(name) == Some(value),
+        };
+        if !holds {
+            return Err(Error::invalid(format!(
+                "table {0} lacks the option {name} = '{value}'; add it with ALTER TABLE {0} SET ({name} = '{value}'), or \
+                 replace the table",
+                table.name
+            )));
+        }
+    }
     let unspaced = |list: &[String]| list.join(",").replace(' ', "");
     for (what, stated, actual) in [
         ("partitioning", &stated.partition_by, table.partition_spec.declared()),

@@ -12,7 +12,7 @@ use ancho_core::{
     durability::{DURABILITY, Durability},
     error::{Error, Result},
     sql_text::quoted_identifier,
-    table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
+    table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, ON_CONFLICT, TIME_COLUMN, TableOptions, is_of_snapshots},
     text_types::MarkedType,
 };
 use ancho_planner::catalog::{
@@ -148,8 +148,10 @@ fn definition(state: &ClusterState, table: &Table, states_local: bool) -> Result
     }
     lines.extend(foreign_keys::elements(state, table));
     let mut text = format!("{} (\n  {}\n)", create("TABLE", &table.name), lines.join(",\n  "));
-    let options: Vec<String> =
-        options(table, states_local).iter().map(|(name, value)| format!("{name} = {}", literal(value))).collect();
+    let options: Vec<String> = options(state, table, states_local)
+        .iter()
+        .map(|(name, value)| format!("{name} = {}", literal(value)))
+        .collect();
     if !options.is_empty() {
         text += &format!("\nWITH ({})", options.join(", "));
     }
@@ -179,7 +181,7 @@ fn definition(state: &ClusterState, table: &Table, states_local: bool) -> Result
 }
 
 /// Credentials among them are references to the environment, since the cluster state holds no secret.
-fn options(table: &Table, states_local: bool) -> BTreeMap<String, String> {
+fn options(state: &ClusterState, table: &Table, states_local: bool) -> BTreeMap<String, String> {
     let mut options = table.params.clone();
     options.remove(CLUSTER_BY);
     options.remove(CONSTRAINTS);
@@ -196,6 +198,9 @@ fn options(table: &Table, states_local: bool) -> BTreeMap<String, String> {
         options.retain(|name, _| !of_datasets(name));
     }
     // Stated where a new table would get another.
+    if options.contains_key(TIME_COLUMN) && table.replaces_rows(state.cluster_version()) == Some(false) {
+        options.insert(ON_CONFLICT.to_owned(), "error".to_owned());
+    }
     if states_local {
         options.insert(DURABILITY.to_owned(), Durability::Local.as_str().to_owned());
     }

@@ -343,7 +343,11 @@ impl StatementContext {
         let query = request.query.ok_or_else(|| Error::internal("the query of a table went away"))?;
         let table = state.tables.get(&id).ok_or_else(|| given_up(id))?;
         let writer = self.writer().with_reads(attempt.session().config().get_extension::<Reads>());
-        writer.with_draws(Draws::of(attempt)).write(attempt, state, table, query, WriteKind::Fill, caller).await
+        let (writer, kind) = (writer.with_draws(Draws::of(attempt)), WriteKind::Fill);
+        writer.write(attempt, state, table, query, kind, caller).await.map_err(|mut failure| {
+            failure.error = crate::write::key_rule::with_remedy(failure.error, state, table, kind);
+            failure
+        })
     }
 }
 

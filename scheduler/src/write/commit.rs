@@ -257,11 +257,17 @@ impl Writer {
         own: &mut OwnWrites,
         outdated: &[CommittedPart],
     ) -> Result<()> {
+        let read = self.reads.as_ref().map(|reads| reads.set.table_ids()).unwrap_or_default();
+        let tables = own.iter().map(|write| write.target.table_id);
+        let blind: BTreeSet<_> = tables.filter(|table| own.only_inserts(*table) && !read.contains(table)).collect();
         for OwnWrite { target, sent, parts, .. } in own.iter_mut() {
             let mine: Vec<CommittedPart> =
                 outdated.iter().filter(|part| sent.contains_key(&part.partition)).copied().collect();
             if !mine.is_empty() {
-                self.rebase(target, sent, parts, &mine).await?;
+                let rebased = self.rebase(target, sent, parts, &mine).await;
+                let is_blind = blind.contains(&target.table_id);
+                rebased
+                    .map_err(|error| if is_blind { super::key_rule::lost_key(error, &target.table) } else { error })?;
             }
         }
         for (table, keys) in own.keys() {

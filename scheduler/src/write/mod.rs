@@ -23,6 +23,7 @@ pub(crate) mod generated;
 mod growing;
 pub(crate) mod held;
 pub(crate) mod journal_uploads;
+pub(crate) mod key_rule;
 pub(crate) mod keys;
 pub(crate) mod labels;
 mod literal;
@@ -105,6 +106,8 @@ pub(crate) use self::{commit::unknown_outcome, send::stream_of, small::GroupErro
 pub enum WriteKind<'a> {
     /// Adds rows.
     Append,
+    /// Adds rows, which replace those with their keys whatever the table's options say.
+    Replace,
     /// Adds the first rows of a new table, which cannot be read before.
     Fill,
     /// The rows replace all rows of the table.
@@ -137,11 +140,15 @@ impl WriteKind<'_> {
         }
     }
 
-    /// SQL keeps the last arrival; what mirrors a source keeps the newest row of a key; a row that is changed takes no
-    /// other one's place.
+    /// Whether the table decides what becomes of a row whose key exists; see [`key_rule::of`].
+    pub(crate) fn is_plain_insert(self) -> bool {
+        matches!(self, Self::Append | Self::Fill | Self::Overwrite)
+    }
+
+    /// What mirrors a source keeps the newest row of a key; a row that is changed takes no other one's place.
     fn key_rule(self) -> KeyRule {
         match self {
-            Self::Append | Self::Fill | Self::Overwrite => KeyRule::LastArrival,
+            Self::Append | Self::Replace | Self::Fill | Self::Overwrite => KeyRule::LastArrival,
             Self::Refresh(_) | Self::Reload(..) | Self::Extend(_) => KeyRule::Newest,
             Self::Expire(_) | Self::Follow(_) | Self::Change(_) => KeyRule::Unique,
         }
@@ -202,8 +209,8 @@ pub struct Writer {
     seen: Option<(Arc<ClusterState>, Arc<ancho_planner::reads::ReadSet>)>,
     /// Each write gives its journals a checkpoint of the committed version.
     renews_checkpoints: bool,
-    /// A new row does not replace another with its key, whatever the dialect.
-    has_unique_keys: bool,
+    /// For plain inserts, in place of the table's.
+    key_rule: Option<KeyRule>,
     /// The parameters whose constraints and identities apply, in place of the table's.
     rules: Option<Arc<BTreeMap<String, String>>>,
     /// What each new row must pass.
@@ -242,7 +249,7 @@ impl Writer {
             definitions: None,
             seen: None,
             renews_checkpoints: false,
-            has_unique_keys: false,
+            key_rule: None,
             rules: None,
             policy: None,
             commit_queue: Arc::default(),
@@ -279,9 +286,9 @@ impl Writer {
         Self { positions, ..self.clone() }
     }
 
-    /// The same, for which a repeated primary key is an error in every dialect if `has_unique_keys`.
-    pub(crate) fn with_unique_keys(&self, has_unique_keys: bool) -> Self {
-        Self { has_unique_keys, ..self.clone() }
+    /// The same, whose plain inserts follow `rule` whatever the table's options say.
+    pub(crate) fn with_key_rule(&self, rule: KeyRule) -> Self {
+        Self { key_rule: Some(rule), ..self.clone() }
     }
 
     /// The same for the rows of a copy, which need only the constraints, identities and generated columns of `rules`.

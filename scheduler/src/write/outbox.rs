@@ -61,7 +61,8 @@ pub(crate) struct Entries {
 impl Entries {
     /// None yet; `None` for a write that no source gets later.
     pub(super) fn of(table: &Table, kind: WriteKind<'_>) -> Result<Option<Self>> {
-        let is_statement = matches!(kind, WriteKind::Append | WriteKind::Change(WriteForm::Changes));
+        let is_statement =
+            matches!(kind, WriteKind::Append | WriteKind::Replace | WriteKind::Change(WriteForm::Changes));
         let Some(dataset) = table.dataset.as_ref().filter(|_| is_statement && table.writes() == Writes::Back) else {
             return Ok(None);
         };
@@ -177,7 +178,7 @@ impl Writer {
         entries.check_size()?;
         self.check_backlog(&entries).await?;
         let state = self.provide_outbox(entries.table).await?;
-        let (outbox, kind) = (state.outbox(entries.table).ok_or_else(replaced)?.as_ref(), WriteKind::Append);
+        let (outbox, kind) = (state.outbox(entries.table).ok_or_else(replaced)?.as_ref(), WriteKind::Replace);
         let batches: Vec<DfResult<RecordBatch>> = entries.batches.into_iter().map(Ok).collect();
         let rows = Box::pin(RecordBatchStreamAdapter::new(entries.schema, futures::stream::iter(batches)));
         let (delivery, caller) = (Delivery { ahead: false, wait: self.partition_wait }, Caller::default());

@@ -9,7 +9,7 @@ use ancho_core::{
     row_ids,
     tree::Tree,
 };
-use ancho_exec::plan::changes::WriteForm;
+use ancho_exec::plan::changes::{KeyRule, WriteForm};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{policies::WriteRules, time_zone},
@@ -54,8 +54,8 @@ pub(crate) struct RowPolicy {
 impl Writer {
     /// The same, for a write that policies restrict. A new row must not replace a hidden one with its key.
     pub(crate) fn with_policy(self, policy: Option<Arc<RowPolicy>>) -> Self {
-        let has_unique_keys = self.has_unique_keys || policy.is_some();
-        Self { policy: policy.filter(|policy| policy.rules.checks_rows()), has_unique_keys, ..self }
+        let key_rule = if policy.is_some() { Some(KeyRule::Unique) } else { self.key_rule };
+        Self { policy: policy.filter(|policy| policy.rules.checks_rows()), key_rule, ..self }
     }
 }
 

@@ -7,7 +7,7 @@ use ancho_core::{
     ids::{PartitionId, TableId},
 };
 use ancho_exec::plan::{
-    changes::{KeyRule, WriteForm},
+    changes::WriteForm,
     router::{RowRouter, SentRows, UnsentRows},
     row_checks::KeyList,
     small_batches::always_concatenated,
@@ -76,11 +76,18 @@ impl Delivery {
 type Routed = (BTreeMap<PartitionId, SentRows>, UnsentRows);
 
 impl Writer {
-    /// In PostgreSQL's dialect, or if this writer says so, a new row does not replace another with its key.
-    fn with_key_rule(&self, mut target: Arc<WriteTarget>, caller: &Caller) -> Arc<WriteTarget> {
-        let is_unique = self.has_unique_keys || caller.context().settings.dialect().is_postgresql();
-        if target.key_rule == KeyRule::LastArrival && is_unique {
-            Arc::make_mut(&mut target).key_rule = KeyRule::Unique;
+    /// The target, with the key rule of the table or of this writer if the write is a plain insert.
+    fn keyed(
+        &self,
+        mut target: Arc<WriteTarget>,
+        (table, kind): (&Table, WriteKind<'_>),
+        caller: &Caller,
+    ) -> Arc<WriteTarget> {
+        let of_table = || super::key_rule::of(&self.node.state(), table, caller.context().settings.dialect());
+        if kind.is_plain_insert()
+            && let Some(rule) = self.key_rule.or_else(of_table)
+        {
+            Arc::make_mut(&mut target).key_rule = rule;
         }
         target
     }
@@ -104,7 +111,7 @@ impl Writer {
             if let Some((draws, mark)) = drawn {
                 draws.rewind(mark);
             }
-            let target = self.with_key_rule(new_target()?, caller);
+            let target = self.keyed(new_target()?, (table, kind), caller);
             let narrow = narrowed(&target, &input)?;
             let mut guard = match &narrow {
                 Some(narrow) => Box::pin(self.guard_of_columns(&view, table, &narrow.schema)).await?,
@@ -178,7 +185,7 @@ impl Writer {
         delivery: Delivery,
         caller: &Caller,
     ) -> Result<Sent> {
-        let target = self.with_key_rule(target, caller);
+        let target = self.keyed(target, (table, kind), caller);
         let given = if target.form == WriteForm::Rows { rows.schema() } else { Arc::clone(&target.schema) };
         let fitting = Fitting::new(&target.table, &given, &input_schema(table)?)?;
         let mut guard = match target.form {

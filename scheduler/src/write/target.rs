@@ -43,11 +43,14 @@ pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -
         return Err(read_only(table));
     }
     // Retention deletes too, so a DELETE is refused where statements write.
-    if matches!(kind, WriteKind::Append | WriteKind::Overwrite | WriteKind::Change(WriteForm::Changes)) {
+    if matches!(
+        kind,
+        WriteKind::Append | WriteKind::Replace | WriteKind::Overwrite | WriteKind::Change(WriteForm::Changes)
+    ) {
         check_takes_writes(table, kind)?;
     }
     if state.pinned_copy(table).is_some()
-        && matches!(kind, WriteKind::Append | WriteKind::Overwrite | WriteKind::Change(_))
+        && matches!(kind, WriteKind::Append | WriteKind::Replace | WriteKind::Overwrite | WriteKind::Change(_))
     {
         return Err(Error::unsupported(format!(
             "dataset {0} shows a pinned snapshot, and would not show this write; UNPIN SNAPSHOT OF {0} first",

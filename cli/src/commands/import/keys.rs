@@ -1,4 +1,4 @@
-//! Counts the rows that a primary key would replace, for `--dry-run`.
+//! Counts the rows that repeat a primary key, for `--dry-run`.
 use std::sync::Arc;
 
 use ancho_core::{

@@ -22,7 +22,10 @@ use std::{
 
 use ancho_connectors::file::Splits;
 use ancho_control::state::TableName;
-use ancho_core::error::{Error, ErrorKind};
+use ancho_core::{
+    error::{Error, ErrorKind},
+    table_options::{ON_CONFLICT, TIME_COLUMN},
+};
 use ancho_files::{Columns, Sieve};
 use ancho_scheduler::ingested_table;
 use anyhow::{Context, bail, ensure};
@@ -64,9 +67,15 @@ pub struct Args {
     /// Partition a new table by these columns or expressions, such as "region, bucket(8, id)"
     #[arg(long, value_name = "LIST")]
     partition_by: Vec<String>,
-    /// Primary key columns of a new table; of rows with one key the last is kept
+    /// Primary key columns of a new table
     #[arg(long, value_name = "LIST")]
     primary_key: Vec<String>,
+    /// What a repeated primary key does in a new table, now and later: fail, which is the default, or replace the earlier row
+    #[arg(long, value_name = "ACTION", value_parser = ["error", "replace"])]
+    on_conflict: Option<String>,
+    /// The version column of a new table: of rows with one primary key, the one with the greatest value stays
+    #[arg(long, value_name = "COLUMN")]
+    time_column: Option<String>,
     /// SQL type of a column of a new table, such as zip=VARCHAR, instead of the inferred one; may be repeated
     #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = table::column_type)]
     types: Vec<(String, String)>,
@@ -194,22 +203,41 @@ impl Target {
         fields.map(|field| field.name()).chain(&self.key).cloned().collect()
     }
 
-    /// The note on the rows that a load of these keys would replace.
-    async fn replaced(&self, connection: &mut Connection, keys: Option<Keys>) -> anyhow::Result<Option<String>> {
+    /// How many rows a load of these keys would bring together with the stored ones, and how many keys they have.
+    async fn count_keys(&self, connection: &mut Connection, keys: Option<Keys>) -> anyhow::Result<(u64, u64)> {
         let mut keys = keys.context("the files lack a column of the key")?;
         if self.existing.is_some() {
-            if table::keeps_repeats(connection, &self.name).await? {
-                return Ok(None);
-            }
             keys.check_limit(table::rows(connection, &self.name).await.unwrap_or(0))?;
             let mut batches = table::scan(connection, &self.name, &self.key).await?;
             while let Some(batch) = batches.try_next().await? {
                 keys.add(&batch)?;
             }
         }
-        let (all, kept) = (keys.rows(), keys.distinct()?);
-        let (replaced, left) = (counted(all - kept, "row"), counted(kept, "row"));
-        let note = format!("{replaced} would be replaced by another with the same key, so the table would have {left}");
+        Ok((keys.rows(), keys.distinct()?))
+    }
+
+    /// The note on the rows that a load of these keys would replace. Fails if the table would refuse them.
+    async fn repeats(
+        &self,
+        connection: &mut Connection,
+        args: &Args,
+        keys: Option<Keys>,
+    ) -> anyhow::Result<Option<String>> {
+        let asked = args.on_conflict.as_ref().map_or(args.time_column.is_some(), |action| action == "replace");
+        let replaces =
+            if self.existing.is_some() { table::replaces_rows(connection, &self.name).await? } else { Some(asked) };
+        let Some(replaces) = replaces else { return Ok(None) };
+        let (all, kept) = match self.count_keys(connection, keys).await {
+            Ok(counts) => counts,
+            Err(error) => return Ok(Some(format!("repeated keys are not counted: {error}"))),
+        };
+        let (repeats, left) = (counted(all - kept, "row"), counted(kept, "row"));
+        let remedy = match self.existing {
+            Some(_) => format!("ALTER TABLE {} SET ({ON_CONFLICT} = 'replace')", self.name),
+            None => "import with --on-conflict replace".to_owned(),
+        };
+        ensure!(replaces || kept == all, "{repeats} would repeat a primary key. To replace rows by key, {remedy}");
+        let note = format!("{repeats} would be replaced by another with the same key, so the table would have {left}");
         Ok((kept < all).then_some(note))
     }
 }
@@ -243,8 +271,14 @@ async fn load(
     if let Some(missing) = args.columns.iter().find(|column| table::column(&schema, column.trim()).is_none()) {
         bail!("--columns: the files have no column `{missing}`");
     }
-    let layout =
-        table::layout(&args.partition_by, &args.primary_key, target.existing.as_ref().unwrap_or(schema.as_ref()))?;
+    let columns = target.existing.as_ref().unwrap_or(schema.as_ref());
+    let mut layout = table::layout(&args.partition_by, &args.primary_key, columns)?;
+    layout.params.extend(args.on_conflict.clone().map(|action| (ON_CONFLICT.to_owned(), action)));
+    if let Some(written) = &args.time_column {
+        let column = table::column(columns, written)
+            .with_context(|| format!("--time-column: there is no column `{written}`"))?;
+        layout.params.insert(TIME_COLUMN.to_owned(), column.name().clone());
+    }
     if target.existing.is_none() {
         target.key.clone_from(&layout.primary_key);
         if args.dry_run {
@@ -275,8 +309,7 @@ async fn load(
         });
         let preview = report::preview(&schema, batches.boxed()).await;
         if preview.is_ok() && !target.key.is_empty() {
-            let note = target.replaced(connection, keys).await;
-            notes.extend(note.unwrap_or_else(|error| Some(format!("replaced rows are not counted: {error}"))));
+            notes.extend(target.repeats(connection, args, keys).await?);
         }
         progress.clear();
         report::decisions(io::stdout().lock(), &schema, &notes)?;

@@ -6,8 +6,7 @@ use ancho_core::{
     convert::find_name,
     error::{Error, ErrorKind, Result},
     source::{Format, is_geojson_name},
-    spec::settings,
-    sql_text::{Scanner, quoted_identifier, significant},
+    sql_text::{Scanner, quoted_identifier},
     text_types::{MarkedType, TextType},
 };
 use ancho_frontend::{
@@ -91,24 +90,16 @@ pub(super) async fn scan(
     Ok(connection.query(&format!("SELECT {columns} FROM {}", in_sql(table))).await?.batches)
 }
 
-/// Whether its primary key is not enforced.
-pub(super) async fn keeps_repeats(connection: &mut Connection, table: &TableReference) -> Result<bool> {
+/// Whether a new row replaces the one with its key, or is refused. `None` if the key is not enforced.
+pub(super) async fn replaces_rows(connection: &mut Connection, table: &TableReference) -> Result<Option<bool>> {
     let [schema, name] = [table.schema().unwrap_or("public"), table.table()].map(|part| part.replace('\'', "''"));
     let sql = format!("SELECT * FROM system.tables WHERE table_schema = '{schema}' AND table_name = '{name}'");
     let listed = connection.query_all(&sql).await?;
-    match listed.iter().find_map(|batch| batch.column_by_name("has_enforced_key")?.as_boolean_opt()?.iter().next()?) {
-        Some(is_enforced) => Ok(!is_enforced),
-        None => declares_repeats(connection, table).await,
-    }
-}
-
-/// Whether its definition has `pk_conflict_detection = 'none'`. Servers before 0.3.0 tell that in no other way.
-async fn declares_repeats(connection: &mut Connection, table: &TableReference) -> Result<bool> {
-    let shown = connection.query_all(&format!("SHOW CREATE TABLE {}", in_sql(table))).await?;
-    let sql = shown.iter().find_map(|batch| batch.columns().last()?.as_string_opt::<i32>()?.iter().next()?);
-    let tokens = Vec::from_iter(significant(sql.unwrap_or_default()).map(|token| token.text.trim_matches(['"', '\''])));
-    let options = tokens.windows(3).filter(|option| option[1] == "=");
-    Ok(settings::keeps_repeats(&options.map(|option| (option[0].to_owned(), option[2].to_owned())).collect()))
+    // Release 0.3.0 lacks the second column, and always replaces rows.
+    let holds = |column: &str| {
+        listed.iter().find_map(|batch| batch.column_by_name(column)?.as_boolean_opt()?.iter().next()?).unwrap_or(true)
+    };
+    Ok(holds("has_enforced_key").then(|| holds("replaces_rows")))
 }
 
 async fn result_columns(connection: &mut Connection, sql: String) -> Result<Schema> {
@@ -271,6 +262,7 @@ pub(super) fn layout(partition_by: &[String], primary_key: &[String], schema: &S
     Ok(TableLayout {
         partition_by: items(partition_by).into_iter().map(|item| column(&item).map_or(item, quoted)).collect(),
         primary_key: items(primary_key).into_iter().map(key_column).collect::<Result<_>>()?,
+        ..TableLayout::default()
     })
 }
 

@@ -10,7 +10,7 @@ use ancho_core::{
     spec::settings::{self, keeps_repeats},
     storable::is_cluster_type,
     table_options::{
-        Alter, CLUSTER_BY, INDEXES, OptionSpec, SORT_COLUMNS, TIME_COLUMN, TableOptions,
+        Alter, CLUSTER_BY, INDEXES, ON_CONFLICT, OptionSpec, SORT_COLUMNS, TIME_COLUMN, TableOptions,
         aggregates::{MAINTAINED_AGGREGATES, parse_views, view_list},
         index_list, is_of_snapshots,
     },
@@ -390,6 +390,9 @@ pub fn adjusted(
     }
     if table.primary_key.is_empty() && keeps_repeats(&params) {
         return Err(Error::invalid(format!("table {}: pk_conflict_detection = none needs a PRIMARY KEY", table.name)));
+    }
+    if table.primary_key.is_empty() && params.contains_key(ON_CONFLICT) {
+        return Err(Error::invalid(format!("table {}: {ON_CONFLICT} needs a PRIMARY KEY", table.name)));
     }
     check_layout(&table.name, &table.schema.0, &params)?;
     // Set again, they bring what is missing into the object store.

@@ -9,7 +9,7 @@ use ancho_core::{
     snapshot::Served,
     spec::{CHANGES_MODE, SNAPSHOT_MODE},
     sql_text::quoted_identifier,
-    table_options::IN_MEMORY,
+    table_options::{IN_MEMORY, TableOptions},
 };
 use arrow::datatypes::SchemaRef;
 use serde::{Deserialize, Serialize};
@@ -207,6 +207,14 @@ impl Table {
     /// It is a dataset with `mode: memory`.
     pub fn is_in_memory(&self) -> bool {
         self.params.contains_key(IN_MEMORY)
+    }
+
+    /// What a plain insert or a load does with a primary key that exists: whether it replaces the row, or fails. `None`
+    /// if no key is enforced.
+    pub fn replaces_rows(&self, version: ClusterVersion) -> Option<bool> {
+        let options = (!self.primary_key.is_empty()).then(|| TableOptions::parse(&self.params))?;
+        let replaces = options.replaces_rows || self.dataset.is_some() || version < ClusterVersion::V5;
+        options.detects_conflicts.then_some(replaces)
     }
 
     /// Deletion mode `auto` means `key` however small a partition is. The engine, which sees one partition, cannot know.

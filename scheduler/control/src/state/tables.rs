@@ -7,7 +7,7 @@ use ancho_core::{
     partition::{PartitionKey, PartitionSpec, Partitioner},
     spec::SNAPSHOT_MODE,
     storable::{is_key_type, is_time_type},
-    table_options::TIME_COLUMN,
+    table_options::{ON_CONFLICT, TIME_COLUMN},
 };
 
 use super::{
@@ -80,7 +80,7 @@ impl NewTable {
                 return Err(Error::invalid(format!("table {}: {name} = {value} needs a PRIMARY KEY", self.name)));
             }
             if let Some(name) =
-                [TIME_COLUMN, "cayenne_pk_keyset_cache_mb"].iter().find(|n| self.params.contains_key(**n))
+                [TIME_COLUMN, ON_CONFLICT, "cayenne_pk_keyset_cache_mb"].iter().find(|n| self.params.contains_key(**n))
             {
                 return Err(Error::invalid(format!("table {}: {name} needs a PRIMARY KEY", self.name)));
             }

@@ -32,6 +32,7 @@
 use ancho_core::{
     error::{Error, Result},
     release::ClusterVersion,
+    table_options::ON_CONFLICT,
 };
 
 use super::{
@@ -62,6 +63,8 @@ impl Command {
             Self::ChangeObjects(change) if matches!(**change, ObjectChange::ExchangeTables { .. }) => {
                 ClusterVersion::V5
             }
+            Self::CreateTable(table) if table.params.contains_key(ON_CONFLICT) => ClusterVersion::V5,
+            Self::SetParams { params, .. } if params.contains_key(ON_CONFLICT) => ClusterVersion::V5,
             #[cfg(test)]
             Self::Probe(since) => *since,
             Self::AbandonLoad { .. }

@@ -222,6 +222,7 @@ fn tables(state: &ClusterState) -> Columns {
         ("undo_retention_seconds", numbers(&all, |t| state.undo_retention(t).as_secs())),
         ("critical_zones", texts(&all, |t| zones::critical(state, t).join(","))),
         ("has_enforced_key", flags(&all, |t| !t.primary_key.is_empty() && !keeps_repeats(&t.params))),
+        ("replaces_rows", flags(&all, |t| t.replaces_rows(state.cluster_version()) == Some(true))),
     ]
 }
 

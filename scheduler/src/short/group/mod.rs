@@ -20,6 +20,7 @@ use ancho_core::{
     ids::TableId,
     trace::TraceContext,
 };
+use ancho_exec::plan::changes::KeyRule;
 use ancho_frontend::{
     caller::{Caller, RequestId},
     request::Settings,
@@ -52,12 +53,20 @@ enum Outcome {
     Unknown(Error),
 }
 
+/// What an insert was planned and authorized for.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Terms {
+    pub(super) has_constraints: bool,
+    pub(super) dialect: SqlDialect,
+    /// Its rows may replace those with their keys.
+    pub(super) replaces: bool,
+}
+
 #[derive(Debug)]
 struct Insert {
     rows: RecordBatch,
     schema_version: u64,
-    has_constraints: bool,
-    dialect: SqlDialect,
+    terms: Terms,
     request: WriteRequest,
     /// Gets the identity values of a write that has no other member.
     draws: Option<Arc<Draws>>,
@@ -88,7 +97,7 @@ impl Groups {
     pub(super) async fn insert(
         self: &Arc<Self>,
         runner: &Runner,
-        (table, has_constraints, dialect): (&Table, bool, SqlDialect),
+        (table, terms): (&Table, Terms),
         rows: RecordBatch,
         draws: Option<Arc<Draws>>,
         caller: &Caller,
@@ -98,8 +107,7 @@ impl Groups {
         let insert = Insert {
             rows,
             schema_version: table.schema_version,
-            has_constraints,
-            dialect,
+            terms,
             request: asked_by(caller, count),
             session: draws.as_ref().and_then(|_| caller.context().session.clone()),
             draws,
@@ -186,7 +194,8 @@ impl Groups {
             answer(outdated, || Outcome::NotWritten);
             let Some(table) = table.filter(|_| !group.is_empty()) else { continue };
             // Keys and constraints are checked against the former group, which is better published while the next one forms.
-            let only_appends = table.primary_key.is_empty() && !group.iter().any(|member| member.item.has_constraints);
+            let only_appends =
+                table.primary_key.is_empty() && !group.iter().any(|member| member.item.terms.has_constraints);
             let (begun, before) = (Instant::now(), table.version);
             let written = write_unless_left(&runner, state, table, &group).await;
             // The commits of other writers cannot be published before this one.
@@ -221,8 +230,7 @@ async fn write_unless_left(
     let requests: Vec<WriteRequest> = group.iter().map(|member| member.item.request.clone()).collect();
     let trace = group.iter().map(|member| &member.item.trace).find(|trace| trace.is_sampled());
     let (caller, wanted) = Caller::while_held(RequestId::default());
-    // If any member refuses a duplicate key, the group does. Halving then separates those that replace the row.
-    let strictest = group.iter().map(|member| member.item.dialect).find(|dialect| dialect.is_postgresql());
+    let strictest = group.iter().map(|member| member.item.terms.dialect).find(|dialect| dialect.is_postgresql());
     let mut context = caller.context().clone();
     context.settings = Settings::in_dialect(strictest.unwrap_or_default());
     let caller = caller.with_context(context);
@@ -230,15 +238,16 @@ async fn write_unless_left(
         [only] => only.item.draws.clone(),
         _ => table.generates().then(Arc::default),
     };
-    let engine = Arc::clone(&runner.engine);
-    let drawing = draws.is_some().then(|| Box::new(engine.writer().clone().with_draws(draws.clone())));
-    let write = async move {
-        let writer = drawing.as_deref().unwrap_or(engine.writer());
-        writer.write_group(&state, &table, &batches, requests, &caller).await
+    // If any member refuses a duplicate key, the group does. Halving then separates those that replace the row.
+    let writer = match group.iter().all(|member| member.item.terms.replaces) {
+        true => runner.engine.writer().clone(),
+        false => runner.engine.writer().with_key_rule(KeyRule::Unique),
     };
+    let writer = Box::new(writer.with_draws(draws.clone()));
+    let write = async move { writer.write_group(&state, &table, &batches, requests, &caller).await };
     let mut write: BoxFuture<'static, Result<(), GroupError>> =
         Box::pin(trace.cloned().unwrap_or_default().scope(write));
-    if group.iter().any(|member| member.item.has_constraints) {
+    if group.iter().any(|member| member.item.terms.has_constraints) {
         // Enforcing them plans and runs queries.
         let computed = runner.compute.run(async move { Ok(write.await) });
         write = Box::pin(async move { computed.await.map_err(GroupError::Unknown)? });

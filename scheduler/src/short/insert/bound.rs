@@ -36,7 +36,7 @@ use crate::{
         },
         statement::Statement,
     },
-    write::{draws::Draws, expressions::MAX_LISTED_ROWS},
+    write::{WriteKind, draws::Draws, expressions::MAX_LISTED_ROWS},
 };
 
 /// The bound rows of one write.
@@ -177,7 +177,9 @@ impl StatementContext {
         let Ok(apart) = Box::pin(plan_apart(attempt, state, insert, None)).await else { return Ok(Tried::Declined) };
         let table = Arc::clone(&apart.plain.table);
         // A duplicate ends a transaction, so the row that has it could not be searched for.
-        if replaces_unique_values(&table)? || (self.transaction().is_some() && has_unique(&table)?) {
+        if replaces_unique_values(state, &table, self.dialect())?
+            || (self.transaction().is_some() && has_unique(&table)?)
+        {
             return Ok(Tried::Declined);
         }
         let template = RowTemplate::of(attempt.session(), &apart.plain)
@@ -209,7 +211,7 @@ impl StatementContext {
                 split_batch(rows, TARGET_MESSAGE_BYTES).into_iter().map(Ok).collect();
             let rows: SendableRecordBatchStream = Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(slices)));
             let appended = Box::pin(self.append_stream((state, &table), rows, Draws::of(attempt), caller)).await;
-            appended.map_err(|error| self.hide_values(error, &table.name, false))?
+            appended.map_err(|error| self.write_error(error, (state, &table), WriteKind::Append, false))?
         };
         Ok(Tried::Written { bound, changed: i64::try_from(changed).unwrap_or(i64::MAX) })
     }

@@ -28,7 +28,10 @@ use arrow::{
     datatypes::Schema,
 };
 
-use super::{Examined, Runner, group::Groups};
+use super::{
+    Examined, Runner,
+    group::{Groups, Terms},
+};
 use crate::{
     context::StatementContext,
     permit::Need,
@@ -39,7 +42,7 @@ use crate::{
         },
         statement::Statement,
     },
-    write::{draws::Draws, policies::RowCheck},
+    write::{draws::Draws, key_rule, policies::RowCheck},
 };
 
 /// Larger parameters are not converted on a network thread.
@@ -146,12 +149,11 @@ impl Inserts {
             return None;
         }
         *draws = table.generates().then(Arc::default);
-        // That dialect refuses a key that exists, so no row replaces a hidden one.
-        let dialect = if template.check.is_some() { SqlDialect::PostgreSql } else { context.settings.dialect() };
-        let written = self
-            .groups
-            .insert(runner, (&table, template.has_constraints, dialect), rows, draws.clone(), caller)
-            .await?;
+        let dialect = context.settings.dialect();
+        // Under policies no row replaces a hidden one.
+        let replaces = template.check.is_none() && key_rule::replaces(&state, &table, dialect);
+        let terms = Terms { has_constraints: template.has_constraints, dialect, replaces };
+        let written = self.groups.insert(runner, (&table, terms), rows, draws.clone(), caller).await?;
         Some(written.map(|rows| i64::try_from(rows).unwrap_or(i64::MAX)))
     }
 }
@@ -174,7 +176,7 @@ async fn planned(
     let has_constraints = write.table.generates()
         || crate::write::labels::has_enums(&write.table.schema.0)
         || !write.table.constraints()?.named.is_empty();
-    let replaces = !engine.dialect().is_postgresql() && replaces_unique_values(&write.table)?;
+    let replaces = replaces_unique_values(state, &write.table, engine.dialect())?;
     let rules = WriteRules::of(attempt.session(), &write.table.name)?;
     let check = match &rules {
         Some(rules) => Box::pin(RowCheck::of(attempt.session(), rules, PolicyCommand::Insert, &write.table)).await,
@@ -187,8 +189,8 @@ async fn planned(
 
 /// Whether a new row can replace one that holds a unique value. A write is checked as a whole, so inserts that fail
 /// one by one could then succeed together.
-fn replaces_unique_values(table: &Table) -> Result<bool> {
-    Ok(!table.primary_key.is_empty() && has_unique(table)?)
+fn replaces_unique_values(state: &ClusterState, table: &Table, dialect: SqlDialect) -> Result<bool> {
+    Ok(key_rule::replaces(state, table, dialect) && has_unique(table)?)
 }
 
 fn has_unique(table: &Table) -> Result<bool> {

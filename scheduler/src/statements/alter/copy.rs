@@ -15,6 +15,7 @@ use ancho_core::{
     sql_text::quoted_identifier,
     table_options::cold::is_of_cold_tier,
 };
+use ancho_exec::plan::changes::KeyRule;
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, catalog::definition::new_table};
 use ancho_sql::{dialect::assign_columns, logical::result_types, parse::parse_query, passes::of_query};
@@ -66,7 +67,7 @@ impl StatementContext {
             let copied = engine.attempts(|state, attempt| async move {
                 let rows = rows(&attempt, former, rewrite, rules).boxed().await?;
                 let copy = state.tables.get(&id).ok_or_else(|| given_up(id))?;
-                let writer = engine.writer().with_unique_keys(true).enforcing_only(rules);
+                let writer = engine.writer().with_key_rule(KeyRule::Unique).enforcing_only(rules);
                 writer.write(&attempt, &state, copy, rows, WriteKind::Fill, caller).await
             });
             load.run(copied.boxed()).await.map_err(|error| self.hide_values(error, &former.name, true))?;

@@ -202,7 +202,9 @@ impl AlterTable {
                 state = engine.without_working_columns(state, id).boxed().await?;
             }
             let table = table_of(&state, id)?;
-            let command = if let [Action::SetOptions(given)] = self.actions.as_slice() {
+            let command = if let [Action::SetOptions(given)] = self.actions.as_slice()
+                && options::with_new_time_column(&state, table, given).is_none()
+            {
                 options::command(attempt.session(), table, given)?
             } else {
                 let plan = Plan::of(attempt.session(), &state, table, &self.actions).await?;

@@ -14,7 +14,7 @@ use ancho_core::{
     error::{Condition, Error, Result},
     ids::{TableId, WriteId},
     partition::Partitioner,
-    table_options::TableOptions,
+    table_options::{ON_CONFLICT, TIME_COLUMN, TableOptions},
 };
 use ancho_planner::catalog::aggregates::check_filters;
 use arrow::datatypes::Field;
@@ -157,6 +157,14 @@ impl Plan {
             Action::UseIndex { name, index, is_primary } => self.use_index(state, name, index, *is_primary),
             Action::DropConstraint { name, if_exists, cascades } => {
                 self.drop_constraint(state, name, (*if_exists, *cascades))
+            }
+            Action::SetOptions(given) => {
+                if let Some(params) = super::options::with_new_time_column(state, self.table(), given) {
+                    self.begin_copy()?;
+                    self.rewrite.table.params = params;
+                }
+                self.later.push(action.clone());
+                Ok(())
             }
             other => {
                 self.later.push(other.clone());
@@ -360,7 +368,7 @@ impl Plan {
             }
         }
         self.edit_details(|details| details.included.retain(|own| !own.is_primary))?;
-        self.rewrite.table.params.remove(KEY_NAME);
+        self.rewrite.table.params.retain(|name, _| ![KEY_NAME, ON_CONFLICT, TIME_COLUMN].contains(&name.as_str()));
         for column in std::mem::take(&mut self.rewrite.table.primary_key) {
             let field = Field::clone(Shape::of(self.table()).column(&column)?);
             self.rewrite.replace_field(field.with_nullable(false))?;

@@ -7,9 +7,9 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_control::state::{ClusterState, Table};
 use ancho_core::{
     error::{Condition, Error, Result},
-    spec::{Writes, settings::keeps_repeats},
+    spec::Writes,
 };
-use ancho_exec::plan::changes::WriteForm;
+use ancho_exec::plan::changes::{KeyRule, WriteForm};
 use ancho_frontend::{caller::Caller, split::encoded_bytes};
 use ancho_planner::{attempt::Attempt, catalog::postgres::with_origins, refusal::PlanResult};
 use ancho_semantics::functions::vectorized::views::compact_batch;
@@ -37,7 +37,7 @@ use crate::{
         draws::Draws,
         expressions::{nullable, table_of},
         held::HeldWrite,
-        in_columns, in_key_order,
+        in_columns, in_key_order, key_rule,
         keys::SeenKeys,
     },
 };
@@ -106,6 +106,20 @@ impl StatementContext {
                 return Err(Error::unsupported(text).into());
             }
         }
+        let rule = match kind {
+            WriteKind::Replace => Some(KeyRule::LastArrival),
+            _ if kind.is_plain_insert() && policy.is_none() => key_rule::of(state, &table, self.dialect()),
+            _ => None,
+        };
+        // Only the owners learn which rows are older than the stored ones.
+        if returning.is_some() && rule == Some(KeyRule::Newest) {
+            let text = format!(
+                "RETURNING is not supported for a plain INSERT into table {}, whose time_column may skip rows; write ON \
+                 CONFLICT DO UPDATE … WHERE",
+                table.name
+            );
+            return Err(Error::unsupported(text).into());
+        }
         let wanted = returning.as_deref().zip(caller.returned());
         if let (Some(query), None) = (&returning, wanted) {
             // Nobody reads the rows, but a wrong clause is still an error.
@@ -129,13 +143,7 @@ impl StatementContext {
         }
         if !first_of.is_empty() {
             held = first_rows(attempt, &held, &first_of)?;
-        } else if form == WriteForm::Rows
-            && !self.dialect().is_postgresql()
-            && !table.primary_key.is_empty()
-            && !keeps_repeats(&table.params)
-            && !writes_through
-            && policy.is_none()
-        {
+        } else if rule == Some(KeyRule::LastArrival) && !writes_through {
             // Only the last row of a key is written.
             held = reversed(&first_rows(attempt, &reversed(&held)?, std::slice::from_ref(&table.primary_key))?)?;
         }

@@ -113,8 +113,11 @@ impl Upsert {
             && table.writes() != Writes::Through
             && !keeps_repeats(&table.params)
             && (named.is_empty() || named.len() == fields.len());
-        if keys.is_empty() || replaces_by_key {
+        if keys.is_empty() {
             return Ok(insert);
+        }
+        if replaces_by_key {
+            return Ok(Write { kind: WriteKind::Replace, ..insert });
         }
         let aliases: Vec<String> = match self.action {
             Action::Skip => (0..keys.len()).map(|number| format!("__ancho_stored_{number}")).collect(),

@@ -14,6 +14,7 @@ use ancho_core::{
         undo::UNDO_RETENTION,
     },
 };
+use ancho_exec::plan::changes::KeyRule;
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
     catalog::{
@@ -106,8 +107,8 @@ async fn in_place(engine: &StatementContext, name: &TableName, moment: &Moment, 
         let former = state.layout_at(&table, Point::Version(past.version));
         let was_copied =
             former.map_or(true, |found| found.is_some_and(|(old, _)| old.primary_key != table.primary_key));
-        let writer =
-            engine.writer().with_unique_keys(past.table.as_ref().is_none_or(|read| read.id != table.id) || was_copied);
+        let may_repeat = past.table.as_ref().is_none_or(|read| read.id != table.id) || was_copied;
+        let writer = engine.writer().with_key_rule(if may_repeat { KeyRule::Unique } else { KeyRule::LastArrival });
         writer.write(&attempt, &state, &table, plan, WriteKind::Overwrite, caller).await
     });
     restored.await

@@ -326,6 +326,11 @@ impl Transaction {
         rows
     }
 
+    /// Whether it has not read a table, and at most added new keys to it.
+    pub(crate) fn only_inserts(&self, table: ancho_core::ids::TableId) -> bool {
+        !self.reads.table_ids().contains(&table) && self.inner.lock().own.only_inserts(table)
+    }
+
     /// Hands over what it has staged, to be committed or discarded.
     pub(super) fn take_writes(&self) -> OwnWrites {
         std::mem::take(&mut self.inner.lock().own)

@@ -1,6 +1,6 @@
 //! What a transaction has staged so far.
 use std::{
-    collections::{BTreeMap, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     sync::Arc,
 };
 
@@ -9,7 +9,11 @@ use ancho_core::{
     calendar::infinity,
     ids::{PartitionId, TableId},
 };
-use ancho_exec::plan::{router::SentRows, write::WriteTarget};
+use ancho_exec::plan::{
+    changes::{KeyRule, WriteForm},
+    router::SentRows,
+    write::WriteTarget,
+};
 use ancho_planner::distribute::topology::StagedWrites;
 
 use crate::write::{outbox::Entries, unique::WrittenKeys};
@@ -44,11 +48,16 @@ pub(crate) struct OwnWrites {
     writes: Vec<OwnWrite>,
     keys: BTreeMap<TableId, WrittenKeys>,
     entries: Vec<Entries>,
+    /// The tables in which a statement did more than add new keys.
+    changed: BTreeSet<TableId>,
 }
 
 impl OwnWrites {
     /// Goes on with a statement, whose parts hold what was staged in their partitions before.
     pub(crate) fn push(&mut self, mut new: OwnWrite) {
+        if (new.target.form, new.target.key_rule) != (WriteForm::Rows, KeyRule::Unique) {
+            self.changed.insert(new.target.table_id);
+        }
         if let Some(keys) = new.keys.take() {
             match self.keys.entry(new.target.table_id) {
                 Entry::Occupied(mut earlier) => earlier.get_mut().merge(keys),
@@ -69,6 +78,11 @@ impl OwnWrites {
         }
         self.writes.retain(|write| !write.parts.is_empty());
         self.writes.push(new);
+    }
+
+    /// Whether all its statements on a table only added new keys.
+    pub(crate) fn only_inserts(&self, table: TableId) -> bool {
+        !self.changed.contains(&table)
     }
 
     /// The write that holds all that was staged in a partition.
@@ -142,7 +156,6 @@ mod tests {
         ids::{ExecutorId, WriteId},
         partition::{PartitionKey, PartitionSpec, route::Route},
     };
-    use ancho_exec::plan::changes::{KeyRule, WriteForm};
     use arrow::datatypes::Schema;
 
     use super::*;

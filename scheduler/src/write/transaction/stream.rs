@@ -108,7 +108,7 @@ impl StreamTransaction {
         (state, table): (&ClusterState, &Table),
         rows: LogicalPlan,
     ) -> PlanResult<u64> {
-        self.stage(attempt, (state, table), rows, WriteKind::Append).await
+        self.stage(attempt, (state, table), rows, WriteKind::Replace).await
     }
 
     async fn stage(

@@ -121,7 +121,7 @@ fn of_primary_key(key: &PrimaryKeyConstraint) {
         ignore(&[
             (*deferrable == Some(true), "DEFERRABLE"),
             (*initially == Some(DeferrableInitial::Deferred), "INITIALLY DEFERRED"),
-            (*enforced == Some(false), "a row replaces another with its primary key; NOT ENFORCED"),
+            (*enforced == Some(false), "a primary key is always enforced; NOT ENFORCED"),
         ]);
     }
     let has_options = |key: &IndexColumn| {

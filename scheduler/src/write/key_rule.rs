@@ -1,0 +1,66 @@
+//! What a plain insert or a load does with a primary key that exists, and how it tells of a duplicate.
+use std::collections::BTreeMap;
+
+use ancho_control::state::{ClusterState, Table};
+use ancho_core::{
+    dialect::SqlDialect,
+    error::{Condition, Error, ErrorKind},
+    release::ClusterVersion,
+    spec::settings::keeps_repeats,
+    table_options::{ON_CONFLICT, TIME_COLUMN},
+};
+use ancho_exec::plan::changes::KeyRule;
+
+use super::WriteKind;
+
+/// The rule for a client's rows. `None` if the table enforces no key.
+pub(crate) fn of(state: &ClusterState, table: &Table, dialect: SqlDialect) -> Option<KeyRule> {
+    let version = state.cluster_version();
+    Some(match table.replaces_rows(version)? {
+        false => KeyRule::Unique,
+        // As the last release, whose schedulers serve the same tables.
+        true if version < ClusterVersion::V5 && dialect.is_postgresql() => KeyRule::Unique,
+        true if table.params.contains_key(ON_CONFLICT) && table.params.contains_key(TIME_COLUMN) => KeyRule::Newest,
+        true => KeyRule::LastArrival,
+    })
+}
+
+/// Whether a client's new row may take the place of a stored one.
+pub(crate) fn replaces(state: &ClusterState, table: &Table, dialect: SqlDialect) -> bool {
+    of(state, table, dialect).is_some_and(|rule| rule != KeyRule::Unique)
+}
+
+/// Completes the options that a client gives: whoever names a version column asks for upserts.
+pub(crate) fn imply(state: &ClusterState, params: &mut BTreeMap<String, String>) {
+    if state.cluster_version() >= ClusterVersion::V5 && params.contains_key(TIME_COLUMN) && !keeps_repeats(params) {
+        params.entry(ON_CONFLICT.to_owned()).or_insert_with(|| "replace".to_owned());
+    }
+}
+
+/// The error of plain inserts that have not read their table. If a concurrent write took a key, another run would fail too.
+pub(crate) fn lost_key(error: Error, table: &str) -> Error {
+    if error.kind != ErrorKind::Conflict || !error.is_key_taken() {
+        return error;
+    }
+    let text = format!("table {table}: a concurrent write added a row with the same key; nothing was changed");
+    Error::invalid(text).with(Condition::DuplicateKey).with_taken_key()
+}
+
+/// Adds how to ask for upserts to the error about a duplicate primary key.
+pub(crate) fn with_remedy(mut error: Error, state: &ClusterState, table: &Table, kind: WriteKind<'_>) -> Error {
+    let is_duplicate = error.is_key_taken() && error.has_condition(Condition::DuplicateKey);
+    if !is_duplicate || table.replaces_rows(state.cluster_version()) != Some(false) {
+        return error;
+    }
+    let option = format!("ALTER TABLE {} SET ({ON_CONFLICT} = 'replace')", table.name);
+    let remedy = match kind {
+        WriteKind::Append => format!("write ON CONFLICT or INSERT OR REPLACE, or for all inserts and loads, {option}"),
+        WriteKind::Overwrite => option,
+        WriteKind::Fill => {
+            format!("create the table WITH ({ON_CONFLICT} = 'replace'), or import with --on-conflict replace")
+        }
+        _ => return error,
+    };
+    error.message = format!("{}. To replace rows by key, {remedy}", error.message);
+    error
+}
