@@ -260,10 +260,9 @@ fn the_shell_prints_notices() {
     let told = |code: i32, sql: &str| bad(code, &["sql", "--url", &cluster.url(), "-c", sql]);
     let created = told(0, "create table t (s varchar(2)); create table u (k int)");
     assert_eq!(created, "notice: the length of a string type has no effect\n");
-    let undone = told(0, "begin; drop table t; rollback /* all */");
-    assert!(undone.starts_with("notice: ") && undone.contains("not rolled back: drop table t. UNDROP"), "{undone}");
-    let failed = told(1, "begin; drop table u; create table u as select 1 / 0; commit");
-    assert!(failed.contains("not rolled back: drop table u. UNDROP"), "{failed}");
+    assert_eq!(told(0, "begin; drop table t; rollback /* all */; select * from t"), "");
+    told(1, "begin; drop table u; create table u as select 1 / 0; commit");
+    told(0, "select k from u");
 }
 
 #[test]

@@ -128,8 +128,9 @@ fn indexes_of_tables_change_what_is_read_and_nothing_else() {
             refused(&client, sql, kind, reason).await?;
         }
         client.update("CREATE INDEX ON t (v)").await?;
-        refused(&client, "CREATE INDEX ON t (v)", ErrorKind::AlreadyExists, "(v)").await?;
-        refused(&client, "ALTER TABLE t DROP COLUMN v", ErrorKind::Invalid, "index").await?;
+        client.update("CREATE INDEX ON t (v)").await?;
+        client.update("ALTER TABLE t DROP COLUMN v").await?;
+        refused(&client, "DROP INDEX t_v_idx", ErrorKind::NotFound, "t_v_idx").await?;
         cluster.stop().await
     });
 }

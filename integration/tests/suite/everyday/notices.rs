@@ -1,4 +1,4 @@
-//! Notices over HTTP and Flight SQL: clauses without effect, and the DDL that a rollback leaves.
+//! Notices over HTTP and Flight SQL: clauses without effect.
 use ancho_core::notice::Notices;
 use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, Result, ensure};
@@ -66,28 +66,23 @@ fn clients_are_told_what_had_no_effect() {
             "SELECT * FROM v",
             "BEGIN; DELETE FROM t; ROLLBACK",
             "BEGIN; CREATE TABLE b (k INT); COMMIT",
+            "BEGIN; DROP TABLE b; ROLLBACK",
+            "SELECT * FROM b",
         ] {
             let (notices, body) = post(&http, &url, sql).await?;
             ensure!(notices.is_empty() && body["code"].is_null(), "{sql}: {notices:?} {body}");
         }
 
-        let script = "BEGIN; CREATE TABLE \"ä, b\" (k INT); DROP TABLE a; DELETE FROM t; ROLLBACK";
-        let (notices, body) = post(&http, &url, script).await?;
-        ensure!(notices.concat().contains(": CREATE TABLE \"ä, b\"; DROP TABLE a. UNDROP TABLE"), "{notices:?}");
-        ensure!(body["notices"] == json!(notices), "{body}");
-        let (_, body) = post(&http, &url, "BEGIN; DROP TABLE b; CREATE TABLE b AS SELECT 1 / 0; COMMIT").await?;
-        ensure!(body["sqlstate"] == "22012" && body.to_string().contains(": DROP TABLE b. UNDROP"), "{body}");
+        let script = "BEGIN; SELECT * FROM t WITH (NOLOCK); DROP TABLE a; ROLLBACK";
         let background = format!("http://{address}/v1/queries?wait_ms=30000");
-        let (_, body) = post(&http, &background, "BEGIN; DROP VIEW v; ROLLBACK").await?;
-        ensure!(body["notices"][0].as_str().is_some_and(|text| text.ends_with(": DROP VIEW v")), "{body}");
-
-        let client = cluster.client()?;
-        let transaction = client.begin().await?;
-        transaction.update("CREATE SCHEMA kept").await?;
-        transaction.update("UPDATE t SET s = 'x'").await?;
-        client.update("UPDATE t SET s = 'y'").await?;
-        let error = transaction.commit().await.err().context("a conflict")?.error;
-        ensure!(error.sqlstate() == "40001" && error.message.contains("rolled back: CREATE SCHEMA kept"), "{error}");
+        for url in [&url, &background] {
+            let (_, body) = post(&http, url, script).await?;
+            ensure!(body["notices"] == json!(["a table hint has no effect"]), "{body}");
+        }
+        let (_, body) = post(&http, &url, "BEGIN; DROP TABLE b; CREATE TABLE b AS SELECT 1 / 0; COMMIT").await?;
+        ensure!(body["sqlstate"] == "22012", "{body}");
+        let (_, body) = post(&http, &url, "SELECT k FROM b").await?;
+        ensure!(body["code"].is_null(), "{body}");
         cluster.stop().await
     });
 }

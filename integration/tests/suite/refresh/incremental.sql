@@ -86,6 +86,14 @@ UPDATE divisors SET v = 0
 -- !refresh rests: could not be computed
 -- !forget
 
+-- Two inputs change places.
+CREATE TABLE minuends AS SELECT 1 AS k, 5 AS v
+CREATE TABLE subtrahends AS SELECT 1 AS k, 3 AS v
+CREATE MATERIALIZED VIEW differences AS SELECT a.v - b.v AS d FROM minuends a JOIN subtrahends b USING (k)
+EXCHANGE TABLES minuends AND subtrahends
+-- !refresh differences: changed
+-- !forget
+
 -- Expressions that would fail for rows that the query removes, or in columns that it does not use.
 CREATE TABLE entries AS SELECT * FROM (VALUES (0, 'x'), (1, '1'), (1, '2')) AS v(k, v)
 CREATE TABLE wordy AS SELECT 0 AS k

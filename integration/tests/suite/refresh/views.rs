@@ -127,7 +127,7 @@ async fn materialized_views_refresh_as_their_options_say(client: &Client) -> Res
         refused(client, sql, words).await?;
     }
     client.update("ALTER TABLE t RENAME TO u").await?;
-    refused(client, "REFRESH MATERIALIZED VIEW fixed", "NotFound").await?;
+    client.update("REFRESH MATERIALIZED VIEW fixed").await?;
     is(client, "SELECT n FROM fixed", 2).await
 }
 

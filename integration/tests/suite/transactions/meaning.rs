@@ -116,7 +116,7 @@ fn nothing_is_left_of_one_that_is_rolled_back_or_fails() {
             let open = client.begin().await?;
             open.update("INSERT INTO t VALUES (9, 9)").await?;
             refused(open.query(wrong).await, kind, "")?;
-            refused(open.query("SELECT 1").await, kind, "roll it back")?;
+            refused(open.query("SELECT 1").await, ErrorKind::Invalid, "roll it back")?;
             refused(open.commit().await, kind, "nothing was committed")?;
             ensure!(rows_of(&client, "t").await? == before, "{wrong}");
         }
@@ -236,7 +236,7 @@ fn rows_that_a_client_sends_are_a_part_of_it() {
 }
 
 #[test]
-fn tables_are_made_at_once_and_only_before_rows_change() {
+fn ddl_and_settings_end_with_it() {
     run(async {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(1).start().await?;
@@ -247,10 +247,22 @@ fn tables_are_made_at_once_and_only_before_rows_change() {
         open.update("CREATE TABLE u AS SELECT 1 AS k, 2 AS v").await?;
         ensure!(number(&open, "SELECT v FROM u").await? == 2);
         open.update("INSERT INTO t SELECT * FROM u").await?;
-        refused(open.update("DROP TABLE u").await, ErrorKind::Unsupported, "commit them first")?;
-        open.roll_back().await?;
-        ensure!(number(&client, "SELECT count(*) FROM t").await? == 0);
-        ensure!(first_column(&client.query("SELECT v FROM u").await?)? == ["2"]);
+        refused(client.query("SELECT * FROM u").await, ErrorKind::NotFound, "does not exist")?;
+        open.commit().await?;
+        let undone = ["DELETE FROM t", "DROP TABLE u", "ALTER TABLE t ADD w INT", "CREATE SCHEMA s", "USE s"];
+        for outside in [None, Some("OPTIMIZE TABLE public.t"), Some("CREATE SNAPSHOT OF public.t")] {
+            let open = client.begin().await?;
+            for sql in undone {
+                open.update(sql).await.context(sql)?;
+            }
+            if let Some(sql) = outside {
+                refused(open.update(sql).await, ErrorKind::Unsupported, "run it outside a transaction")?;
+                refused(open.commit().await, ErrorKind::Unsupported, "nothing was committed")?;
+            } else {
+                open.roll_back().await?;
+            }
+            ensure!(first_column(&client.query("SELECT v FROM u UNION ALL SELECT v FROM t").await?)? == ["2", "2"]);
+        }
         refused(client.update("SAVEPOINT a").await, ErrorKind::Invalid, "only inside a transaction")?;
         for words in ["BEGIN", "COMMIT", "ROLLBACK"] {
             refused(client.update(words).await, ErrorKind::Unsupported, "")?;

@@ -6,3 +6,4 @@ mod outside;
 pub(crate) mod random;
 mod serializable;
 mod slow;
+mod swaps;

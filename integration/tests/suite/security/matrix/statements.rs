@@ -64,6 +64,7 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("VACUUM u", Write, Succeeds),
     ("TRUNCATE u, u", Write, Succeeds),
     ("PREPARE emptying AS DELETE FROM u", Write, IsAnswered),
+    ("EXCHANGE TABLES u AND missing", Write, IsAnswered),
     ("CREATE SCHEMA s", Write, Succeeds),
     ("CREATE VIEW s.v AS SELECT * FROM u", Write, Succeeds),
     ("SELECT * FROM s.v", Read, Succeeds),
