@@ -145,7 +145,8 @@ fn takes_format_options(cluster: &Cluster) {
 fn declares_keys_and_keeps_file_order(cluster: &Cluster) {
     cluster.write("z.csv", "Id,v\n1,first\n2,first\n");
     cluster.write("a.csv", "Id,v\n2,last\n");
-    let keyed = ["--table", "keyed", "--primary-key", "id", "--partition-by", "bucket(4, \"Id\")"];
+    let keyed =
+        ["--table", "keyed", "--primary-key", "id", "--on-conflict", "replace", "--partition-by", "bucket(4, \"Id\")"];
     cluster.good(&[&["import", "z.csv", "a.csv"][..], &keyed[..]].concat());
     assert_eq!(cluster.rows("SELECT * FROM keyed ORDER BY 1"), "1,first\n2,last\n");
     assert_eq!(cluster.rows("SELECT count(*) FROM system.partitions WHERE table_name = 'keyed'"), "4\n");

@@ -27,25 +27,18 @@ enum Statement {
 /// A statement that writes.
 pub(super) struct Commit {
     label: String,
-    /// DuckDB's, and Ancho's.
-    texts: [String; 2],
+    sql: String,
     /// The rows that it must change.
     rows: u64,
 }
 
 impl Commit {
     pub(super) fn new(label: &str, sql: String, rows: u64) -> Self {
-        Self { label: label.to_owned(), texts: [sql.clone(), sql], rows }
+        Self { label: label.to_owned(), sql, rows }
     }
 
-    /// In Ancho, a plain `INSERT` replaces the rows of its keys.
     pub(super) fn upsert(label: &str, table: &str, query: &str, rows: u64) -> Self {
-        let texts = ["INSERT OR REPLACE", "INSERT"].map(|verb| format!("{verb} INTO {table} {query}"));
-        Self { label: label.to_owned(), texts, rows }
-    }
-
-    fn text(&self, engine: &str) -> &str {
-        &self.texts[usize::from(engine != DuckDbEngine::NAME)]
+        Self::new(label, format!("INSERT OR REPLACE INTO {table} {query}"), rows)
     }
 
     fn check(&self, changed: u64) -> anyhow::Result<()> {
@@ -86,7 +79,7 @@ impl Step {
                 (result.elapsed, result.batches)
             }
             Statement::Write(commit) => {
-                let sql = commit.text(engine.name());
+                let sql = commit.sql.as_str();
                 let changed = engine.run_update(sql).await?;
                 commit.check(u64::try_from(changed)?)?;
                 (timer.elapsed(), Vec::new())
@@ -94,7 +87,7 @@ impl Step {
             Statement::Mixed(queries, commits, interval) => {
                 let load = MixedLoad {
                     queries: queries.iter().map(|(_, sql)| (*sql).to_owned()).collect(),
-                    writes: commits.iter().map(|commit| commit.text(engine.name()).to_owned()).collect(),
+                    writes: commits.iter().map(|commit| commit.sql.clone()).collect(),
                     interval: *interval,
                 };
                 let runs = engine.run_mixed(&load).await?;

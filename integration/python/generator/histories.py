@@ -38,6 +38,7 @@ class History:
             is_keyed = table in self._keyed
             own = [*options, *self._rng.choice([[], ["cayenne_tail_max_bytes = 0"], ["indexes = 'k'"]])]
             partitions = self._rng.choice(_PARTITIONS if is_keyed else _KEYLESS_PARTITIONS)
+            own += ["on_conflict = 'replace'"] if is_keyed else []
             create = f"CREATE TABLE {table} ({_COLUMNS}{', PRIMARY KEY (id)' if is_keyed else ''})"
             create += f" WITH ({', '.join(own)})" if own else ""
             self.run(f"DROP TABLE IF EXISTS {table} CASCADE")

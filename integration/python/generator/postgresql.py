@@ -85,7 +85,7 @@ def _answer(connection: psycopg.Connection, sql: str) -> Answer:
 
 
 def _script(stored: StoredTable, with_layout: bool) -> Iterator[str]:
-    # An INSERT replaces no row in this dialect, so the steps are those of a table without a key.
+    # PostgreSQL has no INSERT OR REPLACE, so the steps are those of a table without a key.
     keyless = replace(stored.table, primary_key=())
     yield f"DROP TABLE IF EXISTS {keyless.name}"
     yield (stored if with_layout else replace(stored, options=(), clauses=())).statements(Dialect.ANCHO)[0]

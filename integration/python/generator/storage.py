@@ -42,9 +42,12 @@ class Insert(Step):
         names = [column.name for column in table.columns if column.name in self.rows[0]]
         rows = ", ".join(f"({', '.join(row[name] for name in names)})" for row in self.rows)
         insert = f"INSERT INTO {table.name} ({', '.join(names)}) VALUES {rows}"
-        if self.replaces and not (dialect == Dialect.ANCHO and table.primary_key):
-            return [f"DELETE FROM {table.name} WHERE id IN ({', '.join(row['id'] for row in self.rows)})", insert]
-        return [insert]
+        if not self.replaces:
+            return [insert]
+        # With fewer columns, INSERT OR REPLACE would keep the other values.
+        if dialect == Dialect.ANCHO and table.primary_key and len(names) == len(table.columns):
+            return [insert.replace("INSERT", "INSERT OR REPLACE", 1)]
+        return [f"DELETE FROM {table.name} WHERE id IN ({', '.join(row['id'] for row in self.rows)})", insert]
 
     def simpler(self) -> Iterator[Step]:
         half = len(self.rows) // 2

@@ -277,7 +277,11 @@ fn the_last_row_of_a_key_wins_wherever_a_write_is_sorted() {
             ("(k INT PRIMARY KEY, v INT CHECK (v >= 0))", 8, "CoalescePartitionsExec"),
         ];
         for (n, (columns, buckets, kept)) in tables.into_iter().enumerate() {
-            client.update(&format!("CREATE TABLE t{n} {columns} PARTITION BY (bucket({buckets}, k))")).await?;
+            client
+                .update(&format!(
+                    "CREATE TABLE t{n} {columns} WITH (on_conflict = 'replace') PARTITION BY (bucket({buckets}, k))"
+                ))
+                .await?;
             let insert = format!("INSERT INTO t{n} (k, v) SELECT k % 100 AS r, k AS v FROM s ORDER BY v");
             for (hint, order, last) in
                 [("", "DESC", "0 99"), (ONE_STREAM, "", "39900 39999"), ("", "LIMIT 500", "400 499")]
@@ -291,7 +295,11 @@ fn the_last_row_of_a_key_wins_wherever_a_write_is_sorted() {
             ensure!(here.contains("PartitionWriteExec") == (buckets == 2), "{text}");
         }
         // The sort key is not inserted, or not all of it.
-        client.update("CREATE TABLE u (k INT PRIMARY KEY, v TEXT) PARTITION BY (bucket(8, k))").await?;
+        client
+            .update(
+                "CREATE TABLE u (k INT PRIMARY KEY, v TEXT) WITH (on_conflict = 'replace') PARTITION BY (bucket(8, k))",
+            )
+            .await?;
         for (order, last) in [("s.k DESC", "0 99"), ("r, s.k", "39900 39999"), ("s.k DESC OFFSET 1", "0 99")] {
             let insert = format!("INSERT INTO u SELECT k % 100 AS r, k || '' FROM s ORDER BY {order}");
             let text = plan(&client, &insert).await?;

@@ -28,7 +28,8 @@ impl Model {
     pub(crate) async fn create(client: &Client, replicas: usize) -> anyhow::Result<Self> {
         let create = format!(
             "CREATE TABLE t (k BIGINT PRIMARY KEY, g BIGINT, v BIGINT) \
-             WITH (replicas = {replicas}, maintained_aggregates = '{CALLS} GROUP BY g') PARTITION BY (bucket(4, k))"
+             WITH (replicas = {replicas}, on_conflict = 'replace', maintained_aggregates = '{CALLS} GROUP BY g') \
+             PARTITION BY (bucket(4, k))"
         );
         client.update(&create).await?;
         let fill = format!("INSERT INTO t SELECT value, value % 5, value * 7 % 31 FROM range({KEYS}) s(value)");

@@ -12,7 +12,7 @@ fn one_row_per_key() {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(2).start().await?;
         let client = cluster.client()?;
-        client.update("CREATE TABLE t (k BIGINT, v BIGINT, PRIMARY KEY (k)) PARTITION BY (bucket(4, k))").await?;
+        client.update("CREATE TABLE t (k BIGINT, v BIGINT, PRIMARY KEY (k)) WITH (on_conflict = 'replace') PARTITION BY (bucket(4, k))").await?;
         statements(&client).await?;
         side_by_side(&client).await?;
         declarations(&client).await?;
@@ -71,6 +71,9 @@ async fn declarations(client: &Client) -> anyhow::Result<()> {
         ("CREATE TABLE x (k DOUBLE, PRIMARY KEY (k))", "\"k\""),
         ("CREATE TABLE x (k BIGINT, d BIGINT, PRIMARY KEY (k)) PARTITION BY (d)", "\"d\""),
         ("CREATE TABLE x (k BIGINT) WITH ('cayenne_deletion_mode' = 'key')", "PRIMARY KEY"),
+        ("CREATE TABLE x (k BIGINT) WITH (on_conflict = 'replace')", "PRIMARY KEY"),
+        ("CREATE TABLE x (k BIGINT PRIMARY KEY) WITH (on_conflict = 'ignore')", "replace"),
+        ("ALTER TABLE t SET (pk_conflict_detection = 'none')", "remove one of them"),
     ] {
         match client.update(sql).await {
             Err(failure) if failure.kind() == ErrorKind::Invalid && failure.error.message.contains(reason) => {}

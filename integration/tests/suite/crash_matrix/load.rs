@@ -52,7 +52,7 @@ impl Load {
                 .update(&format!("CREATE TABLE {table} (k BIGINT, v BIGINT) {options} PARTITION BY (bucket(4, k))"))
                 .await?;
         }
-        client.update("CREATE TABLE b (k BIGINT, v BIGINT, PRIMARY KEY (k)) PARTITION BY (bucket(4, k))").await?;
+        client.update("CREATE TABLE b (k BIGINT, v BIGINT, PRIMARY KEY (k)) WITH (on_conflict = 'replace') PARTITION BY (bucket(4, k))").await?;
         for table in ["c", "d"] {
             let rows = format!("INSERT INTO {table} SELECT value, 0 FROM generate_series(1, {ROWS}) AS g(value)");
             ensure!(client.update(&rows).await? == ROWS);

@@ -64,7 +64,7 @@ fn columns_change_and_old_rows_are_read_in_new_terms() {
         client.update("INSERT INTO p VALUES (1, 1), (2, 2)").await?;
         client.update("ALTER TABLE p RENAME COLUMN k TO id").await?;
         client.update("ALTER TABLE p RENAME COLUMN v TO value").await?;
-        client.update("INSERT INTO p VALUES (2, 20), (3, 30)").await?;
+        client.update("INSERT OR REPLACE INTO p VALUES (2, 20), (3, 30)").await?;
         holds(&client, "SELECT id, value FROM p", &["1 1", "2 20", "3 30"]).await?;
         client.update("ALTER TABLE p SET (sort_columns = 'value, id')").await?;
         refused(&client, "ALTER TABLE p SET (sort_columns = 'v')", ErrorKind::Invalid, "\"v\"").await?;

@@ -17,7 +17,7 @@ fn t02_two_streams_at_once_leave_one_whole_row_per_key() {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(2).start().await?;
         let client = cluster.client()?;
-        client.update("CREATE TABLE t (k BIGINT PRIMARY KEY, a BIGINT, b BIGINT) PARTITION BY (bucket(4, k))").await?;
+        client.update("CREATE TABLE t (k BIGINT PRIMARY KEY, a BIGINT, b BIGINT) WITH (on_conflict = 'replace') PARTITION BY (bucket(4, k))").await?;
         let column =
             |value: &dyn Fn(i64) -> i64| Arc::new(Int64Array::from_iter_values((0..20_000).map(value))) as ArrayRef;
         // Each key twice.
@@ -149,7 +149,7 @@ fn skipped_zones_cached_segments_and_superseded_rows_are_counted() {
         let plan = texts(&client.query(&format!("EXPLAIN ANALYZE {sql}")).await?)?.concat();
         ensure!(plan.contains("zones_total=10") && plan.contains("zones_pruned=8"), "{plan}");
 
-        client.update("CREATE TABLE u (k BIGINT PRIMARY KEY)").await?;
+        client.update("CREATE TABLE u (k BIGINT PRIMARY KEY) WITH (on_conflict = 'replace')").await?;
         client.update("INSERT INTO u VALUES (1), (1), (2), (1)").await?;
         // A small insert is answered before its owner publishes it.
         wait_until("two superseded rows are counted", Duration::from_secs(30), || async {

@@ -63,10 +63,9 @@ fn parameters_of_datasets_change_in_place_where_rows_stay_as_they_are() {
     });
 }
 
-/// The time column decides among rows that come together in a load; rows that come later by SQL replace what is there.
 async fn newest_time_stays(client: &Client) -> anyhow::Result<()> {
     client.update("CREATE TABLE n (k BIGINT, at BIGINT, v BIGINT, PRIMARY KEY (k)) CLUSTER BY (at, v)").await?;
-    client.update("INSERT INTO n VALUES (1, 5, 50), (1, 4, 40)").await?;
+    client.update("INSERT OR REPLACE INTO n VALUES (1, 5, 50), (1, 4, 40)").await?;
     ensure!(single_integer(&client.query("SELECT v FROM n").await?)? == 40, "the last arrival stays");
     let options = "WITH (cayenne_pk_keyset_cache_mb = 1, cayenne_compaction_max_levels = 2, sort_columns = 'at', \
                    cayenne_target_file_size_mb = 1, cayenne_compression_strategy = 'zstd', time_column = 'at')";

@@ -182,7 +182,7 @@ mod full {
         ),
         ("INSERT INTO u VALUES (1, 'a', 0) ON CONFLICT (id) DO UPDATE SET n = -1", "!23514 u_n_check"),
         ("INSERT INTO u VALUES (1, 'a', 0) ON CONFLICT (n) DO NOTHING", "!42P10 no primary key"),
-        ("INSERT INTO u VALUES (7, 'g', 1), (7, 'h', 2) RETURNING email", "h"),
+        ("INSERT OR REPLACE INTO u VALUES (7, 'g', 1), (7, 'h', 2) RETURNING email", "h"),
         ("DELETE FROM u RETURNING 1 / (id - 7)", "!22012 division by zero"),
         ("DELETE FROM u RETURNING count(*)", "!42803 RETURNING"),
         ("UPDATE u SET n = 0 RETURNING repeat('x', 2000000)", "!54000 nothing was changed"),

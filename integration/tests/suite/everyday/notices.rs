@@ -13,7 +13,7 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("CREATE OR REPLACE TABLE c (k INT, PRIMARY KEY (k) INITIALLY DEFERRED)", "INITIALLY DEFERRED"),
     (
         "CREATE OR REPLACE TABLE c (k INT, PRIMARY KEY (k) NOT ENFORCED)",
-        "a row replaces another with its primary key; NOT ENFORCED",
+        "a primary key is always enforced; NOT ENFORCED",
     ),
     ("CREATE OR REPLACE TABLE c (s TEXT COLLATE \"de_DE\")", "COLLATE \"de_DE\" on column s"),
     ("CREATE OR REPLACE TABLE c (k INT GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME public.c_k CACHE 5))", "CACHE 5"),

@@ -28,6 +28,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("INSERT OVERWRITE l SELECT k + 1, v FROM l", "5000"),
     ("SELECT count(*), count(DISTINCT v), min(k) FROM l", "5000 5000 1"),
     // The last row of a primary key replaces the others.
+    ("ALTER TABLE l SET (on_conflict = 'replace')", "0"),
     ("INSERT OVERWRITE l SELECT k % 10, k % 10 FROM l", "5000"),
     ("SELECT count(*), sum(v) FROM l", "10 45"),
     ("INSERT INTO l SELECT 20, v + 20 FROM l ORDER BY k * 7 % 10", "10"),

@@ -97,7 +97,8 @@ impl Wide {
     }
 
     pub(super) async fn load(client: &Client, keys: i64, options: &str, layout: &str) -> Result<Self> {
-        let options = format!("indexes = 'v', maintained_aggregates = '{CALLS} GROUP BY g', {options}");
+        let options =
+            format!("on_conflict = 'replace', indexes = 'v', maintained_aggregates = '{CALLS} GROUP BY g', {options}");
         client.update(&format!("CREATE TABLE t ({COLUMNS}) WITH ({options}) {layout}")).await?;
         let mut wide = Self { rows: BTreeMap::new(), keys, turn: 0, files: Files::Local };
         let write = wide.upsert(0..keys);

@@ -124,8 +124,18 @@ async fn says_what_it_decided(user: &User) -> Result<()> {
     ensure!(user.rows("SELECT * FROM 東京").await.is_err());
     user.write("open.csv", "k,until\n1,infinity\n")?;
     user.import("open.csv --type until=DATE --dry-run", true, &["┆ infinity"]).await?;
-    user.import("東京.csv --primary-key k --dry-run", true, &["1 row would be replaced", "would have 2 rows"]).await?;
-    user.import("東京.csv --primary-key k", true, &["k BIGINT", "1 row replaced", "has 2 rows"]).await?;
+    for dry_run in [" --dry-run", ""] {
+        user.import(&format!("東京.csv --primary-key k{dry_run}"), false, &["key", "--on-conflict replace"]).await?;
+    }
+    ensure!(user.rows("SELECT * FROM 東京").await.is_err());
+    user.import(
+        "東京.csv --primary-key k --on-conflict replace --dry-run",
+        true,
+        &["1 row would be replaced", "would have 2 rows"],
+    )
+    .await?;
+    user.import("東京.csv --primary-key k --on-conflict replace", true, &["k BIGINT", "1 row replaced", "has 2 rows"])
+        .await?;
     user.write("null.csv", "k,x\n3,\"a\nb\"\n,b\n")?;
     user.import("null.csv --table 東京", false, &["null.csv at line 4, column k"]).await?;
     let copied = user.client.update(&format!("COPY 東京 FROM '{}/null.csv'", user.dir.display())).await;
@@ -164,13 +174,13 @@ async fn foresees_replaced_rows(user: &User) -> Result<()> {
     let id = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11";
     user.write("ids.csv", format!("n,id\n1,{}\n2,{id}\n2,{id}\n", id.to_uppercase()))?;
     for (table, options, notes) in [
-        ("ids", "", ["2 rows would be replaced", "table would have 3 rows"]),
+        ("ids", "WITH (on_conflict = 'replace')", ["2 rows would be replaced", "table would have 3 rows"]),
         ("repeats", "WITH (pk_conflict_detection = 'none')", ["nothing is loaded", "3 rows"]),
     ] {
         user.client.update(&format!("CREATE TABLE {table} (id UUID, n INT, PRIMARY KEY (id, n)) {options}")).await?;
         user.client.update(&format!("INSERT INTO {table} VALUES ('{id}', 1), ('{id}', 3)")).await?;
         let said = user.said(&format!("ids.csv --table {table} --dry-run"), true).await?;
-        ensure!(said.contains("note:") == options.is_empty() && notes.iter().all(|it| said.contains(it)), "{said}");
+        ensure!(said.contains("note:") == (table == "ids") && notes.iter().all(|it| said.contains(it)), "{said}");
     }
     let enforced = "SELECT table_name, has_enforced_key, enforced FROM system.tables \
         JOIN information_schema.table_constraints USING (table_schema, table_name) \
@@ -178,7 +188,14 @@ async fn foresees_replaced_rows(user: &User) -> Result<()> {
     assert_eq!(user.rows(enforced).await?, ["ids|true|YES", "repeats|false|NO"]);
     let like_the_option = "pk_conflict_detection TEXT DEFAULT 'none' CHECK (pk_conflict_detection = 'none')";
     user.client.update(&format!("CREATE TABLE checked (id UUID, n INT PRIMARY KEY, {like_the_option})")).await?;
-    user.import("ids.csv --table checked --dry-run", true, &["1 row would be replaced"]).await?;
+    user.import("ids.csv --table checked --dry-run", false, &["1 row would repeat", "ALTER TABLE checked"]).await?;
+    user.import("ids.csv --table checked", false, &["key (2)", "ALTER TABLE checked"]).await?;
+    user.import("ids.csv --table checked --on-conflict replace", false, &["lacks the option"]).await?;
+    user.write("versions.csv", "k,Ver\n1,5\n1,3\n2,1\n")?;
+    user.import("versions.csv --primary-key k --time-column ver", true, &["has 2 rows"]).await?;
+    user.write("later.csv", "k,Ver\n1,4\n2,2\n")?;
+    user.import("later.csv --table versions --on-conflict replace", true, &["appended"]).await?;
+    assert_eq!(user.rows("SELECT * FROM versions").await?, ["1|5", "2|2"]);
     user.import("ids.csv --table t --primary-key id --partition-by n --dry-run", false, &["must contain"]).await?;
     user.client.update("CREATE TABLE filled (k INT DEFAULT 7 PRIMARY KEY, n INT, id TEXT)").await?;
     user.import("ids.csv --table filled --dry-run", true, &["not counted: the files lack a column of the key"]).await?;

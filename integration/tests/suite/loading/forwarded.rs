@@ -38,7 +38,10 @@ fn four_executors_share_an_ingestion_and_the_last_row_of_a_key_wins() {
         let mut cluster = ProcessBuilder::default().executors(4).start().await?;
         let client = cluster.client(0)?;
         client
-            .update("CREATE TABLE t (k INT PRIMARY KEY, n BIGINT CHECK (n >= 0), pad TEXT) PARTITION BY (bucket(8, k))")
+            .update(
+                "CREATE TABLE t (k INT PRIMARY KEY, n BIGINT CHECK (n >= 0), pad TEXT) WITH (on_conflict = 'replace') \
+                 PARTITION BY (bucket(8, k))",
+            )
             .await?;
         client.append("t", rows(100, None)?).await?;
         ensure!(cluster.metric(FORWARDED).await? == 0.0, "a small ingestion is not forwarded");
@@ -73,7 +76,9 @@ fn four_executors_share_an_ingestion_and_the_last_row_of_a_key_wins() {
         ensure!(failure.error.has_condition(Condition::DuplicateKey), "{failure}");
 
         // The scheduler routes the chunks of an executor that is gone, in their place.
-        client.update("CREATE TABLE one (k INT PRIMARY KEY, n BIGINT, pad TEXT)").await?;
+        client
+            .update("CREATE TABLE one (k INT PRIMARY KEY, n BIGINT, pad TEXT) WITH (on_conflict = 'replace')")
+            .await?;
         let before = cluster.metric_by_node("ancho_executor_staged_rows_total").await?;
         client.append("one", rows(1, None)?).await?;
         let after = cluster.metric_by_node("ancho_executor_staged_rows_total").await?;

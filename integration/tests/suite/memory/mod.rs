@@ -89,7 +89,7 @@ fn only_distinct_keys_are_written_unsorted() {
         let client = cluster.client()?;
         client.update("CREATE TABLE t (p BIGINT, k BIGINT) PARTITION BY (bucket(4, p))").await?;
         client.update(&format!("INSERT INTO t SELECT value / 8000, value FROM range({ROWS})")).await?;
-        client.update("CREATE TABLE u (k BIGINT PRIMARY KEY, v BIGINT) PARTITION BY (bucket(2, k))").await?;
+        client.update("CREATE TABLE u (k BIGINT PRIMARY KEY, v BIGINT) WITH (on_conflict = 'replace') PARTITION BY (bucket(2, k))").await?;
         // Only the order needs this window, which cannot spill.
         let windowed = format!("SELECT k, s, nth_value(k, 2) OVER (PARTITION BY k % 2) AS w FROM {WIDE}");
         let insert =

@@ -146,13 +146,13 @@ fn one_of_concurrent_inserts_of_a_key_succeeds() {
             let inserts =
                 Vec::from_iter((0..clients.len()).map(|client| format!("INSERT INTO t VALUES ({key}, {client})")));
             let racing = join_all(clients.iter().zip(&inserts).map(|(client, sql)| sqlstate(client, sql)));
-            // It may share their commit, and still replaces its row.
-            let upsert = format!("INSERT INTO t VALUES (0, {key})");
-            let (states, replaced) = tokio::join!(racing, flight.update(&upsert));
-            replaced?;
+            // It may share their commit, and must not fail with them.
+            let neighbor = format!("INSERT INTO t VALUES (-{key}, {key})");
+            let (states, inserted) = tokio::join!(racing, flight.update(&neighbor));
+            inserted?;
             let winners = Vec::from_iter((0..states.len()).filter(|client| states[*client] != "23505"));
             assert!(matches!(winners[..], [only] if states[only] == "00000"), "{states:?}");
-            let stored = value(&flight, &format!("SELECT v FROM t WHERE k IN (0, {key}) ORDER BY k")).await?;
+            let stored = value(&flight, &format!("SELECT v FROM t WHERE k IN (-{key}, {key}) ORDER BY k")).await?;
             assert_eq!(stored, format!("{key},{}", winners[0]));
         }
         cluster.stop().await

@@ -109,7 +109,8 @@ async fn errors_say_whether_a_retry_helps(one: &Client, other: &Client) -> Resul
     rows(one, "CREATE TABLE p (k INT PRIMARY KEY); INSERT INTO p VALUES (1)").await?;
     for (concurrent, sql, state) in [
         ("INSERT INTO p VALUES (2)", "INSERT INTO p VALUES (1)", "23505"),
-        ("INSERT INTO p VALUES (3)", "INSERT INTO p VALUES (3)", "40001"),
+        ("INSERT INTO p VALUES (3)", "INSERT INTO p VALUES (3)", "23505"),
+        ("INSERT INTO p VALUES (4)", "INSERT INTO p SELECT 4 WHERE NOT EXISTS (SELECT FROM p WHERE k = 4)", "40001"),
         ("DROP TABLE p", "SELECT * FROM p", "40001"),
     ] {
         rows(one, "BEGIN; SELECT * FROM t").await?;
@@ -149,7 +150,7 @@ fn flight_sql_has_savepoints_and_the_new_ddl() {
         client.update("CREATE TABLE t (k INT PRIMARY KEY, parent INT REFERENCES t ON DELETE CASCADE)").await?;
         client.update("ALTER TABLE t ALTER parent SET NOT NULL").await?;
         let open = client.begin().await?;
-        for sql in ["INSERT INTO t VALUES (1, 8)", "SAVEPOINT a", "INSERT INTO t VALUES (1, 9)"] {
+        for sql in ["INSERT INTO t VALUES (1, 8)", "SAVEPOINT a", "INSERT OR REPLACE INTO t VALUES (1, 9)"] {
             open.update(sql).await?;
         }
         ensure!(open.update("INSERT INTO t VALUES (2, NULL)").await.is_err() && open.query("SELECT 1").await.is_err());

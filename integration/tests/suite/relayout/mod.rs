@@ -90,7 +90,10 @@ fn transactions_time_travel_and_cached_plans_know_their_layout() {
         let client = cluster.client(0)?;
         script(
             &client,
-            &format!("{CREATE} PARTITION BY (bucket(2, k)) CLUSTER BY (v); {FILL}; CREATE TABLE u AS SELECT 7 AS k"),
+            &format!(
+                "{CREATE} WITH (on_conflict = 'replace') PARTITION BY (bucket(2, k)) CLUSTER BY (v); {FILL}; \
+                 CREATE TABLE u AS SELECT 7 AS k"
+            ),
         )
         .await?;
         let at = text(&client, "SELECT CAST(now() AS VARCHAR)").await?;

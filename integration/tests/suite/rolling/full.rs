@@ -163,6 +163,11 @@ impl Rounds {
         let loads = 2 * i64::try_from(round)?;
         load(&first, loads).await?;
         load(&admin, loads + 1).await?;
+        let expected = (cluster_version(cluster).await? > RELEASED_VERSION).then_some("23505");
+        for client in [&first, &admin] {
+            let repeated = client.update("INSERT INTO keyed VALUES (1, 1)").await;
+            ensure!(repeated.as_ref().err().map(|own| own.error.sqlstate()) == expected, "{repeated:?}");
+        }
         for schema in &self.schemas {
             execute(&admin, WRITES, schema).await?;
             for (sql, expected) in READS {

@@ -313,7 +313,10 @@ mod full {
     }
 
     async fn upserts(cluster: &Guarded) -> Result<()> {
-        cluster.admin.update("CREATE TABLE keyed (k BIGINT PRIMARY KEY, v TEXT)").await?;
+        cluster
+            .admin
+            .update("CREATE TABLE keyed (k BIGINT PRIMARY KEY, v TEXT) WITH (on_conflict = 'replace')")
+            .await?;
         cluster.admin.update("INSERT INTO keyed VALUES (1, 'kept')").await?;
         fs::write(cluster.path("files/keyed.csv"), "k,v\n1,copied\n")?;
         let copy = format!("COPY keyed FROM '{}'", cluster.path("files/keyed.csv").display());

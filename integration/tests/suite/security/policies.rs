@@ -282,7 +282,7 @@ fn loads_are_checked_and_the_role_write_is_restricted() {
         let server = start().await?;
         let admin = server.admin()?;
         let setup = [
-            "CREATE TABLE t (id BIGINT PRIMARY KEY, tenant TEXT)",
+            "CREATE TABLE t (id BIGINT PRIMARY KEY, tenant TEXT) WITH (on_conflict = 'replace')",
             "INSERT INTO t VALUES (1, 'bob')",
             "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
             "CREATE POLICY own ON t USING (tenant = current_user)",

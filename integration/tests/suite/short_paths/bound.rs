@@ -61,7 +61,9 @@ async fn one_write_is_applied_once(short: &Client, ordinary: &Client) -> Result<
 async fn rows_before_a_bad_one_stay(short: &Client, ordinary: &Client) -> Result<()> {
     let given = rows([(1, 1), (2, 2), (1, 3), (4, -4), (5, 5)])?;
     let sql = "INSERT INTO checked VALUES (?, ?)";
-    short.update("CREATE TABLE checked (k INT PRIMARY KEY, v INT CHECK (v > 0))").await?;
+    short
+        .update("CREATE TABLE checked (k INT PRIMARY KEY, v INT CHECK (v > 0)) WITH (on_conflict = 'replace')")
+        .await?;
     let mut errors = Vec::new();
     for client in [short, ordinary] {
         let transaction = client.begin().await?;
@@ -75,10 +77,14 @@ async fn rows_before_a_bad_one_stay(short: &Client, ordinary: &Client) -> Result
     ensure!(errors[1].message.starts_with("parameter row 4 of 5 (the 3 before it are applied"), "{}", errors[1]);
 
     // As one write they would pass: the third row replaces the one that the second collides with.
-    short.update("CREATE TABLE single (k INT PRIMARY KEY, v INT UNIQUE)").await?;
+    short.update("CREATE TABLE single (k INT PRIMARY KEY, v INT UNIQUE) WITH (on_conflict = 'replace')").await?;
     let collided = short.update_bound("INSERT INTO single VALUES (?, ?)", rows([(1, 1), (2, 1), (1, 2)])?).await;
     assert_eq!(outcome(collided), Err("23505"));
     assert_eq!(lines(short, "SELECT * FROM single").await?, ["1 1"]);
+    short.update("CREATE TABLE strict (k INT PRIMARY KEY, v INT)").await?;
+    let repeated = short.update_bound("INSERT INTO strict VALUES (?, ?)", given).await.unwrap_err().error;
+    ensure!(repeated.sqlstate() == "23505" && repeated.message.starts_with("parameter row 3 of 5"), "{repeated}");
+    assert_eq!(lines(short, "SELECT * FROM strict").await?, ["1 1", "2 2"]);
     Ok(())
 }
 
@@ -103,15 +109,15 @@ async fn conflicts_are_resolved_in_order(client: &Client) -> Result<()> {
 async fn conflicts_count_as_they_do_one_by_one(short: &Client, ordinary: &Client) -> Result<()> {
     let given = rows([(1, 5), (2, 5), (1, 3), (3, 3), (1, 7)])?;
     let cases = [
-        ("k INT PRIMARY KEY, v INT", "INTO", "", 5),
-        ("k INT PRIMARY KEY, v INT", "OR REPLACE INTO", "", 5),
-        ("k INT PRIMARY KEY, v INT", "INTO", "ON CONFLICT (k) DO UPDATE SET v = excluded.v WHERE excluded.v > v", 4),
-        ("k INT UNIQUE, v INT UNIQUE", "OR IGNORE INTO", "", 2),
+        ("(k INT PRIMARY KEY, v INT) WITH (on_conflict = 'replace')", "INTO", "", 5),
+        ("(k INT PRIMARY KEY, v INT)", "OR REPLACE INTO", "", 5),
+        ("(k INT PRIMARY KEY, v INT)", "INTO", "ON CONFLICT (k) DO UPDATE SET v = excluded.v WHERE excluded.v > v", 4),
+        ("(k INT UNIQUE, v INT UNIQUE)", "OR IGNORE INTO", "", 2),
     ];
     for (number, (columns, into, clause, count)) in cases.into_iter().enumerate() {
         let mut stored = Vec::new();
         for (client, table) in [(short, format!("a{number}")), (ordinary, format!("b{number}"))] {
-            client.update(&format!("CREATE TABLE {table} ({columns})")).await?;
+            client.update(&format!("CREATE TABLE {table} {columns}")).await?;
             let sql = format!("INSERT {into} {table} VALUES (?, ?) {clause}");
             assert_eq!(client.update_bound(&sql, given.clone()).await?, count, "{sql}");
             stored.push(lines(client, &format!("SELECT * FROM {table}")).await?);

@@ -108,8 +108,8 @@ async fn change_privileges(cluster: &Processes, admin: &Client, scheduler: usize
     user.probe(&auditor, NOTHING).await.context("without a grant")?;
     for (sql, outcomes) in [
         ("GRANT SELECT, INSERT, UPDATE ON t TO app", USUAL),
-        // An insert into a table with a primary key is an upsert.
-        ("REVOKE UPDATE ON t FROM app", "++++ ----"),
+        ("REVOKE UPDATE ON t FROM app", USUAL),
+        ("ALTER TABLE t SET (on_conflict = 'replace')", "++++ ----"),
         ("REVOKE SELECT ON t FROM app", NOTHING),
         ("GRANT ALL ON t TO app", USUAL),
         ("DROP USER app", NOTHING),

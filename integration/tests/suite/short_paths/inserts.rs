@@ -149,7 +149,7 @@ async fn neighbours_share_a_commit_but_no_failure(client: &Client) -> Result<()>
 }
 
 async fn equal_keys_count_as_they_do_alone(short: &Client, ordinary: &Client) -> Result<()> {
-    short.update("CREATE TABLE e (k INT PRIMARY KEY, v INT)").await?;
+    short.update("CREATE TABLE e (k INT PRIMARY KEY, v INT) WITH (on_conflict = 'replace')").await?;
     for client in [short, ordinary] {
         let texts: Vec<String> = (0..6).map(|v| format!("INSERT INTO e VALUES (1, -1), (1, {v}), (2, {v})")).collect();
         let inserts: Vec<_> = texts.iter().map(|sql| client.update(sql)).collect();

@@ -255,7 +255,8 @@ fn lost_partitions_go_back_to_a_sound_snapshot_at_once_or_not_at_all() {
         let place = format!("snapshots_location = 'file://{}'", store.path().display());
         client
             .update(&format!(
-                "CREATE TABLE t (k BIGINT PRIMARY KEY, a INT, b INT) WITH ({place}) PARTITION BY (bucket(4, k))"
+                "CREATE TABLE t (k BIGINT PRIMARY KEY, a INT, b INT) WITH ({place}, on_conflict = 'replace') \
+                 PARTITION BY (bucket(4, k))"
             ))
             .await?;
         for rows in ["0, 100", "100, 200"] {

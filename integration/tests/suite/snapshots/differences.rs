@@ -167,11 +167,13 @@ fn a_replicated_mirror_of_a_keyed_table_reads_only_what_changed() {
 
         pair.insert_one(20_001).await?;
         // A file that has lost its last row must not make its partition look changed.
-        pair.small_change("INSERT INTO t VALUES (20001, 'upsert', 0)").await?;
+        pair.small_change("INSERT OR REPLACE INTO t VALUES (20001, 'upsert', 0)").await?;
         pair.insert_one(20_005).await?;
         pair.small_change("DELETE FROM t WHERE k % 10 = 3").await?;
-        pair.small_change("UPDATE t SET s = 'new', v = 1000 WHERE k = 1; INSERT INTO t VALUES (2, 'upsert', 1000)")
-            .await?;
+        pair.small_change(
+            "UPDATE t SET s = 'new', v = 1000 WHERE k = 1; INSERT OR REPLACE INTO t VALUES (2, 'upsert', 1000)",
+        )
+        .await?;
         pair.same_answer(look_ups).await?;
         pair.change("UPDATE t SET v = v + 1").await?;
         pair.change("OPTIMIZE TABLE t; INSERT INTO t SELECT value, 'x', 1000 FROM range(30000, 30100)").await?;
@@ -193,11 +195,11 @@ fn a_replicated_mirror_of_a_keyed_table_reads_only_what_changed() {
         ensure!(
             restored == number(&pair.publisher, &bytes(&format!("snapshots WHERE snapshot_id = '{first}'"))).await?
         );
-        pair.publisher.update("INSERT INTO u VALUES (1, 'upsert', 0)").await?;
+        pair.publisher.update("INSERT OR REPLACE INTO u VALUES (1, 'upsert', 0)").await?;
         ensure!(number(&pair.publisher, "SELECT count(*) FROM u").await? == i64::try_from(oldest.len())?);
 
         pair.change("ALTER TABLE t RENAME COLUMN k TO id").await?;
-        let read = pair.small_change("INSERT INTO t VALUES (1, 'upsert', 0)").await?;
+        let read = pair.small_change("INSERT OR REPLACE INTO t VALUES (1, 'upsert', 0)").await?;
         ensure!(read.reads == 5, "{read:?}");
 
         // Half of the partitions are now served by their followers.
@@ -294,7 +296,7 @@ fn a_refresh_does_not_read_the_list_of_snapshots() {
         pair.change(&format!("INSERT INTO t {ROWS}")).await?;
 
         // A thousand snapshots more, in a head as release ca846580 writes it.
-        pair.publisher.update("INSERT INTO t (k) VALUES (0)").await?;
+        pair.publisher.update("INSERT OR REPLACE INTO t (k, s, v) VALUES (0, NULL, NULL)").await?;
         pair.publisher.update("CREATE SNAPSHOT OF t").await?;
         let key = "published/v1/dataset=t/metadata.json";
         let mut head = Head::decode(&server.read(key).await?)?;
@@ -372,12 +374,13 @@ fn a_former_version_is_restored_as_a_new_table_by_its_files() {
         let client = cluster.client(0)?;
         // The files of the first are in packs. The second has one that a replay leaves in the store.
         for (t, key, spread, count) in [("keyed", "PRIMARY KEY", "auto", 20_000), ("large", "", "off", 80_000)] {
+            let upsert = if key.is_empty() { "INSERT" } else { "INSERT OR REPLACE" };
             let script = format!(
                 "CREATE TABLE {t} (k BIGINT {key}, s VARCHAR) WITH (snapshots_location = '{}', spread = '{spread}', \
                  durability = 'object_store', reorder = 'off', cayenne_compaction_trigger_files = 1000, \
                  cayenne_compaction_trigger_protected_snapshots = 1000);
                  INSERT INTO {t} SELECT value, md5(CAST(value AS VARCHAR)) FROM range(0, {count});
-                 DELETE FROM {t} WHERE k % 20 = 7; INSERT INTO {t} VALUES (1, 'again')",
+                 DELETE FROM {t} WHERE k % 20 = 7; {upsert} INTO {t} VALUES (1, 'again')",
                 location()
             );
             let run = async |script: String| {
@@ -409,7 +412,7 @@ fn a_former_version_is_restored_as_a_new_table_by_its_files() {
             run(format!("RESTORE TABLE {t} TO VERSION {version} AS {t}_now")).await?;
             ensure!(all(&format!("{t}_now")).await? == all(t).await?, "{t}");
 
-            run(format!("DROP TABLE {t} PURGE; INSERT INTO {restored} VALUES (2, 'again')")).await?;
+            run(format!("DROP TABLE {t} PURGE; {upsert} INTO {restored} VALUES (2, 'again')")).await?;
             ensure!(all(&restored).await?.len() == then.len() + usize::from(key.is_empty()), "{t}");
         }
         cluster.stop().await

@@ -59,7 +59,7 @@ fn dropped_tables_and_former_versions_come_back_from_the_store_alone() {
         let at = now(&client).await?;
         // More commits than a partition remembers, and several checkpoints.
         for v in 2..=70 {
-            client.update(&format!("INSERT INTO s.t VALUES (1, {v})")).await?;
+            client.update(&format!("INSERT OR REPLACE INTO s.t VALUES (1, {v})")).await?;
         }
         script(&client, "OPTIMIZE TABLE s.t; ALTER TABLE s.t RENAME COLUMN v TO w; DELETE FROM s.t WHERE k > 1")
             .await?;

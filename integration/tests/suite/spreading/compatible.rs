@@ -15,7 +15,7 @@ fn only_hashable_key_columns_spread_a_table() {
             let script = format!(
                 "CREATE TABLE {table} (d DECIMAL(50, 0), g BIGINT, PRIMARY KEY ({key}));
                  INSERT INTO {table} SELECT value, value % 2 FROM range(0, 2000);
-                 INSERT INTO {table} VALUES (1, 1), (-1, 1)"
+                 INSERT OR REPLACE INTO {table} VALUES (1, 1), (-1, 1)"
             );
             execute(&client, &script).await?;
             expect(&client, &about(table, "partitions, rows"), &format!("{partitions} 2001")).await?;

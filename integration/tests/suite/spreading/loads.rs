@@ -68,7 +68,7 @@ fn the_last_row_of_a_key_wins_and_order_by_holds() {
     run(async {
         let _turn = turns::shared().await?;
         let (cluster, client) = start(2).await?;
-        execute(&client, "CREATE TABLE t (k BIGINT PRIMARY KEY, v BIGINT)").await?;
+        execute(&client, "CREATE TABLE t (k BIGINT PRIMARY KEY, v BIGINT) WITH (on_conflict = 'replace')").await?;
         let column = |of: fn(i64) -> i64| Arc::new(Int64Array::from_iter_values((0..6000).map(of))) as ArrayRef;
         client.append("t", RecordBatch::try_from_iter([("k", column(|v| v % 2000)), ("v", column(|v| v))])?).await?;
         expect(&client, "SELECT count(*), min(v) FROM t", "2000 4000").await?;

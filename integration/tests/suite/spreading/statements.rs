@@ -7,10 +7,11 @@ use super::*;
 async fn compare(key: &str, layout: &str, more: &[&str]) -> anyhow::Result<()> {
     let _turn = turns::shared().await?;
     let (cluster, client) = start(2).await?;
+    let upserts = if key.is_empty() { "" } else { ", on_conflict = 'replace'" };
     for (table, spread) in [("many", "auto"), ("one", "off")] {
         // Half of the rows have 0 in `a`, and the others in `b`.
         let script = format!(
-            "CREATE TABLE {table} (k BIGINT, a BIGINT, b BIGINT, v INT{key}) WITH (spread = '{spread}');
+            "CREATE TABLE {table} (k BIGINT, a BIGINT, b BIGINT, v INT{key}) WITH (spread = '{spread}'{upserts});
              INSERT INTO {table} SELECT value, value * (value % 2), value * (1 - value % 2), value FROM range(0, 2000)"
         );
         execute(&client, &script).await?;

@@ -103,7 +103,7 @@ fn ingestions_write_each_row_once() {
         let _turn = turns::shared().await?;
         let mut cluster = replicated(4, "--spread-rows 10000").start().await?;
         let client = cluster.client(0)?;
-        let keyed = format!("({COLUMNS}, PRIMARY KEY (k))");
+        let keyed = format!("({COLUMNS}, PRIMARY KEY (k)) WITH (on_conflict = 'replace')");
         let numbered = format!("({COLUMNS}, id BIGINT GENERATED ALWAYS AS IDENTITY, made TIMESTAMP DEFAULT now())");
         let mut ingestions = Vec::new();
         for (table, columns) in [("keyed", Some(keyed.as_str())), ("numbered", Some(&numbered)), ("created", None)] {

@@ -169,9 +169,9 @@ fn the_first_to_commit_wins() {
         }
         // With a primary key, an insert counts as a change of its key.
         let (one, other) = (client.begin().await?, client.begin().await?);
-        one.update("INSERT INTO p VALUES (1, 100), (1, 101), (9, 90)").await?;
+        one.update("INSERT OR REPLACE INTO p VALUES (1, 100), (1, 101), (9, 90)").await?;
         ensure!(number(&one, "SELECT sum(v) FROM p WHERE k IN (1, 9)").await? == 191);
-        one.update("INSERT INTO p VALUES (9, 91)").await?;
+        one.update("INSERT OR REPLACE INTO p VALUES (9, 91)").await?;
         ensure!(number(&one, "SELECT v FROM p WHERE k = 9").await? == 91);
         other.update("INSERT INTO p VALUES (9, 92)").await?;
         other.commit().await?;

@@ -361,7 +361,7 @@ fn disjoint_keys_of_one_partition_never_conflict() {
         let statements = [
             "INSERT INTO t VALUES (200, 1) ON CONFLICT (k) DO UPDATE SET v = t.v + 1",
             "INSERT INTO t VALUES (10, 1), (201, 1) ON CONFLICT DO NOTHING",
-            "INSERT INTO t VALUES (11, 1), (202, 1)",
+            "INSERT OR REPLACE INTO t VALUES (11, 1), (202, 1)",
             "MERGE INTO t USING (VALUES (12), (203)) AS s(k) ON t.k = s.k \
              WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT (k, v) VALUES (s.k, 1)",
             "UPDATE t SET v = 1 WHERE k BETWEEN 20 AND 29",

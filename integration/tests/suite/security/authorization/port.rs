@@ -47,10 +47,10 @@ async fn writing_shows_and_replaces_nothing(cluster: &Guarded) -> Result<()> {
     let inside = ida.begin().await?;
     assert_eq!(inside.update("INSERT INTO keyed VALUES (1, 'x')").await.unwrap_err().sqlstate, "23505");
     inside.roll_back().await?;
-    // In `ancho` the same statement would replace the row.
+    // With the option, the same statement would replace the row.
     let insert = client.prepare("INSERT INTO keyed VALUES ($1, 'x')").await?;
     assert_eq!(state(client.execute(&insert, &[&1_i32]).await), "23505");
-    ida.update("SET dialect = 'ancho'").await?;
+    cluster.admin.update("ALTER TABLE keyed SET (on_conflict = 'replace')").await?;
     assert_eq!(state(client.execute(&insert, &[&1_i32]).await), "42501");
     // The error does not tell which columns there are.
     assert_eq!(ida.query("COPY private (missing) FROM STDIN").await.unwrap_err().sqlstate, "42501");
