@@ -587,7 +587,7 @@ impl StatementContext {
         kind: WriteKind<'_>,
         caller: &Caller,
     ) -> PlanResult<u64> {
-        check_takes_writes(table, kind)?;
+        check_takes_writes(state, table, kind)?;
         let policy = self.row_policy(attempt, table, kind)?;
         let mut written = if let Some(transaction) = &self.within {
             let (staged, translation) = (transaction.staged(), Translation::of(state, table, kind.form())?);

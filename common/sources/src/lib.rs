@@ -145,6 +145,7 @@ fn connector(remote: &Remote) -> Result<Connector> {
         RemoteKind::FlightSql => Ok(Connector { catalog: flight_sql::discovery::catalog, ..readable!(flight_sql) }),
         // The scheduler reads the parent dataset.
         RemoteKind::Localpod => Ok(UNSUPPORTED),
+        RemoteKind::Sink => Ok(UNSUPPORTED),
         #[cfg(not(all(
             feature = "postgres",
             feature = "mysql",

@@ -1,10 +1,11 @@
-//! `refresh_mode: append`: what is new in a source. From the newest stored time on, less the overlap, its rows are read again;
+//! `refresh_mode: append`: what is new in a source. From the newest stored time on, less the overlap, or from the oldest
+//! row of a new file, its rows are read again;
 //! those that are stored just so are left out, and in a table with a key all that are older than the stored row of theirs.
 //! Of several rows with one key and time the last in the source counts, by file name and then by position in the file.
 use std::{sync::Arc, time::Duration};
 
 use ancho_connectors::{
-    file::{first_misfit, why_no_time},
+    file::{first_misfit, modified_after, why_no_time},
     filters::{Position, TimeColumn},
     remote,
 };
@@ -69,7 +70,7 @@ pub(super) async fn check(
             return wrong("is a number, which has no refresh_append_overlap");
         }
         (_, Some(_)) => return Ok(()),
-        _ if source.sequence().is_some() => return Ok(()),
+        _ if spec.source.remote_table().is_none() || source.sequence().is_some() => return Ok(()),
         (DataType::Date32 | DataType::Date64, None) => "of days before the latest stored one",
         (_, None) => "that are older than the newest stored one",
     };
@@ -157,7 +158,8 @@ fn time_of(spec: &DatasetSpec, table: &Table) -> Result<TimeColumn> {
     TimeColumn::of(&table.schema.0, TIME_COLUMN, column, spec.refresh().time_format)
 }
 
-/// From when on the source is read again; `None` for all of it. `read` is the source's commit that the last append saw.
+/// From when on the source is read again; `None` for all of it. `read` is the source's commit that the last append
+/// saw or, for files, the time up to which it has read them all.
 pub(super) async fn start(
     attempt: &Attempt,
     spec: &DatasetSpec,
@@ -173,13 +175,24 @@ pub(super) async fn start(
     let overlap = spec.acceleration.refresh_append_overlap.as_deref().and_then(duration::parse);
     let newest = newest_past(attempt, table, &time, refreshed_ms).await?;
     let since = newest.map(|newest| newest.minus(overlap.unwrap_or_default()));
-    let (Some(since), Some(from), Some(_)) = (since, spec.source.remote(), source.sequence()) else { return Ok(since) };
-    // The source knows what was added, so the window reaches back to the oldest such row.
-    let Some(added) = read.zip(source.remote.as_ref()).and_then(|(read, now)| now.added_after(read)) else {
-        tracing::warn!(dataset = spec.name, "the source's commit of the last append is unknown; all rows are read");
-        return Ok(None);
+    let Some(since) = since else { return Ok(None) };
+    // Where it is known what was added, the window reaches back to the oldest such row.
+    let added = match spec.source.remote_table() {
+        None => modified_after(&source.files, read.unwrap_or(i64::MIN)),
+        Some(_) if source.sequence().is_none() => return Ok(Some(since)),
+        Some(from) => {
+            let Some(added) = read.zip(source.remote.as_ref()).and_then(|(read, now)| now.added_after(read)) else {
+                tracing::warn!(
+                    dataset = spec.name,
+                    "the source's commit of the last append is unknown; all rows are read"
+                );
+                return Ok(None);
+            };
+            remote::provider(from, added)
+        }
     };
-    let added = LogicalPlanBuilder::scan("added", provider_as_source(remote::provider(from, added)), None)?;
+    let added = LogicalPlanBuilder::scan("added", provider_as_source(added), None)?;
+    let added = with_filter(added, source.filter.as_ref().map(|filter| filter.expr.clone()))?;
     let oldest = bound(attempt, added, min(time.value())).await?;
     Ok(Some(time.position(&oldest).map_or(since, |oldest| oldest.min(since))))
 }

@@ -36,13 +36,14 @@ use super::{
     decision::{Change, Request, is_disabled, loads_alike, stores_rows},
     indexes,
     load::Load,
+    local_writes::check_expendable,
     mirror::policy_of,
     origin::Origin,
     pool,
     queries::{self, refresh::Outcome},
     retention,
     selection::Times,
-    source::{Source, effective, mismatch, selection},
+    source::{Source, effective, mismatch, reselects, selection},
 };
 use crate::{context::StatementContext, datasets};
 
@@ -91,14 +92,14 @@ impl<'a> Applier<'a> {
 
     async fn reconcile(&self, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
         queries::applying::check_not_materialized(&self.engine.node().state(), spec)?;
-        datasets::streams::pushed::check_source(&*self.engine.node().linearizable().await?, spec)?;
+        check_kind(&*self.engine.node().linearizable().await?, spec)?;
         Box::pin(self.create_schema(spec)).await?;
         if spec.source.is_published() {
             return self.mirror(spec, false).await;
         }
         let state = self.engine.node().linearizable().await?;
         let spec = &protected(&state, spec)?;
-        if spec.is_pushed() {
+        if spec.is_pushed() || spec.is_sink() {
             return Box::pin(datasets::streams::pushed::apply(self.engine, spec, refresh)).await;
         }
         if spec.is_query() && !stores_rows(spec) {
@@ -144,7 +145,10 @@ impl<'a> Applier<'a> {
             }
         };
         let fingerprint = if spec.appends() && stores_rows(spec) { origin.fingerprint().await? } else { None };
-        let last = self.last_append(spec, effective).await?;
+        let former = state.table(&TableName::of_dataset(&spec.name)).filter(|_| spec.appends());
+        let read_until = former.and_then(|table| origin.read_until(&Checkpoint::of(&state, table)));
+        let are_files_known = read_until.is_some() || !matches!(origin, Origin::Files(_));
+        let last = self.last_append(spec, effective).await?.filter(|_| are_files_known);
         if last.as_ref().is_some_and(|(_, last)| Some(&last.fingerprint) == fingerprint.as_ref()) {
             return Ok(done(spec, Change::Appended.name(), 0));
         }
@@ -153,9 +157,11 @@ impl<'a> Applier<'a> {
             None => Box::pin(Source::open(self.engine, effective, &origin)).await?,
         };
         Box::pin(super::widening::in_place(self, effective, source)).await?;
-        let load = Load::new(self.engine, effective, dataset_of(spec), source, None).because(cause.as_deref());
+        let load = Load::new(self.engine, effective, dataset_of(spec), source, None)
+            .because(cause.as_deref())
+            .after_files(read_until);
         let (change, rows) = Box::pin(self.change(spec, effective, source, &load, refresh)).await?;
-        Box::pin(load.finish(fingerprint.map(|fingerprint| (fingerprint, origin.newest_file())))).await;
+        Box::pin(load.finish(fingerprint.map(|fingerprint| (&origin, fingerprint)))).await;
         Ok(done(spec, change.name(), rows))
     }
 
@@ -233,11 +239,7 @@ impl<'a> Applier<'a> {
             former: former.map(Arc::as_ref),
             columns: &required,
             has_more_columns: required.fields().len() < schema.fields().len(),
-            reselects: former.is_some_and(|table| {
-                let (stored, found) = (table.schema.0.fields().iter(), required.fields().iter());
-                Checkpoint::of(&state, table).selected != selection(effective)
-                    && !stored.map(|field| field.name()).eq(found.map(|field| field.name()))
-            }),
+            reselects: former.is_some_and(|table| reselects(&state, table, effective, Some(&required))),
             unserved: former.is_some_and(|table| self.engine.writer().check_owners(&state, table).is_err()),
         };
         let decided = request.decide();
@@ -249,6 +251,11 @@ impl<'a> Applier<'a> {
             Box::pin(append::check_columns(spec, source, &required, table)).await?;
         }
         let change = decided?;
+        if let Some(table) =
+            former.filter(|_| !matches!(change, Change::Unchanged | Change::Adjusted | Change::Blocked))
+        {
+            check_expendable(table, spec)?;
+        }
         if let Some(table) = former.filter(|_| change == Change::Replaced && stores_rows(spec)) {
             tracing::info!(dataset = spec.name, reason = request.rebuild_reason(table), "rebuilding the dataset");
         }
@@ -411,6 +418,14 @@ impl<'a> Applier<'a> {
         let id = load.id();
         load.run(load_rows(id)).await
     }
+}
+
+/// Refuses to make a dataset one of another kind, if that would discard rows that no source has.
+fn check_kind(state: &ClusterState, spec: &DatasetSpec) -> Result<()> {
+    datasets::streams::pushed::check_source(state, spec)?;
+    let is_other = spec.is_streamed() || spec.is_topic() || spec.source.is_published() || !stores_rows(spec);
+    let former = state.table(&TableName::of_dataset(&spec.name)).filter(|_| is_other);
+    former.map_or(Ok(()), |table| check_expendable(table, spec))
 }
 
 /// The rows of a table that keeps its columns although its source has others.

@@ -24,7 +24,7 @@ pub(super) struct Checkpoint {
     /// The columns that `refresh_sql` selected; `None` for all.
     pub(super) selected: Option<Vec<String>>,
     pub(super) appended: Option<Appended>,
-    /// The source's commit that an append has read, if the source numbers them.
+    /// The source's commit that an append has read, if the source numbers them; of files, their latest modification time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) sequence: Option<i64>,
     /// The digest of the versions that a query has read. It commits with the rows.
@@ -102,6 +102,11 @@ impl Appended {
     pub(super) fn new(spec: &DatasetSpec, table: &Table, fingerprint: String, newest_file: Option<i64>) -> Self {
         let refreshed_at_ms = table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms);
         Self { spec: digest([spec.definition()]), version: table.version, refreshed_at_ms, fingerprint, newest_file }
+    }
+
+    /// Keeps only what tells which files were read, so that the next append does not skip the source.
+    pub(super) fn unrepeatable(self) -> Self {
+        Self { spec: String::new(), ..self }
     }
 
     /// Older files need not be read. Those of just this time are, since more of them may have come.

@@ -29,7 +29,7 @@ pub(super) async fn resolve(session: &SessionState, source: &SourceSpec) -> Resu
 
 /// Resolves the declared types of a remote table, and records them for its connector.
 pub(super) async fn settle(engine: &StatementContext, spec: &mut DatasetSpec) -> Result<()> {
-    let is_topic = spec.is_topic();
+    let has_text_types = spec.is_topic() || spec.is_sink();
     let Location::Remote(remote) = &mut spec.source.from else { return Ok(()) };
     let written = mapping::written_types(remote)?;
     if written.is_empty() {
@@ -37,7 +37,7 @@ pub(super) async fn settle(engine: &StatementContext, spec: &mut DatasetSpec) ->
     }
     let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?;
     for (name, sql) in written {
-        if is_topic && let Some(text_type) = parse_type(&sql).ok().and_then(|own| TextType::from_sql(&own)) {
+        if has_text_types && let Some(text_type) = parse_type(&sql).ok().and_then(|own| TextType::from_sql(&own)) {
             mapping::declare_text(remote, &name, text_type)?;
             continue;
         }
@@ -59,7 +59,7 @@ pub(super) fn stored(spec: &DatasetSpec, source: &Schema) -> Result<SchemaRef> {
     let params = &spec.acceleration.params;
     let Some(remote) = spec.source.remote_table() else { return with_marks(source, params) };
     let source = declared::schema(remote, source);
-    if spec.is_topic() {
+    if spec.is_topic() || spec.is_sink() {
         return with_marks(&source, params);
     }
     if !mapping::has_native_types(remote) && remote.kind != ancho_core::source::remote::RemoteKind::FlightSql {

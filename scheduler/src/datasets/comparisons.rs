@@ -107,7 +107,7 @@ async fn of_columns(spec: &DatasetSpec, stored: &SchemaRef) -> Result<Vec<String
         Some(_) if spec.is_topic() => {}
         Some(remote)
             if remote.kind.is_database()
-                || (warns && !matches!(remote.kind, RemoteKind::Localpod | RemoteKind::Cdc)) =>
+                || (warns && !matches!(remote.kind, RemoteKind::Localpod | RemoteKind::Cdc | RemoteKind::Sink)) =>
         {
             let source = open(remote).await?;
             warnings = [of_comparisons(remote, source.differences(), stored), source.warnings()].concat();

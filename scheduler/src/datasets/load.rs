@@ -18,6 +18,7 @@ use super::{
     apply::loadable,
     cdc,
     checkpoint::{Appended, Checkpoint},
+    origin::Origin,
     queries::{
         self,
         plan::Planned,
@@ -45,6 +46,8 @@ pub(super) struct Load<'a> {
     caller: Option<&'a Caller>,
     /// Why a view is not refreshed incrementally.
     cause: &'a str,
+    /// An earlier append has read the files that were last modified up to this time.
+    read_until: Option<i64>,
     written: Mutex<Option<Written>>,
 }
 
@@ -68,11 +71,15 @@ impl<'a> Load<'a> {
     ) -> Self {
         let cause =
             if lost.is_some() { "a partition of the view was lost" } else { "the view was created or replaced" };
-        Self { engine, spec, dataset, source, lost, caller: None, cause, written: Mutex::new(None) }
+        Self { engine, spec, dataset, source, lost, caller: None, cause, read_until: None, written: Mutex::new(None) }
     }
 
     pub(super) fn because(self, cause: Option<&'a str>) -> Self {
         Self { cause: cause.unwrap_or(self.cause), ..self }
+    }
+
+    pub(super) fn after_files(self, read_until: Option<i64>) -> Self {
+        Self { read_until, ..self }
     }
 
     pub(super) fn asked_by(self, caller: &'a Caller) -> Self {
@@ -136,7 +143,10 @@ impl<'a> Load<'a> {
         let (plan, received) = match whole {
             true => (selection.all()?, None),
             false => {
-                let read = Checkpoint::of(state, &table).sequence;
+                let read = match self.source.remote {
+                    Some(_) => Checkpoint::of(state, &table).sequence,
+                    None => self.read_until,
+                };
                 let since = Box::pin(append::start(&attempt, self.spec, &table, self.source, read)).await?;
                 Box::pin(append::new_rows(&attempt, self.spec, &table, &selection, since)).await?
             }
@@ -176,19 +186,21 @@ impl<'a> Load<'a> {
 
     /// Stores the checkpoint and sorts the rows. The load is committed, so a failure is only logged.
     ///
-    /// `seen` is the source's fingerprint and the time of its newest file.
-    pub(super) async fn finish(&self, seen: Option<(String, Option<i64>)>) {
+    /// `seen` is the source's state, and its fingerprint.
+    pub(super) async fn finish(&self, seen: Option<(&Origin, String)>) {
         let written = *self.written.lock();
         let Some(written) = written else { return };
         let Ok(state) = self.engine.node().linearizable().await else { return };
         let Some(table) = state.tables.get(&written.table) else { return };
         // A filter that depends on the time may accept other rows of the same files later.
         let is_repeatable = self.source.filter.as_ref().is_none_or(|filter| filter.is_immutable);
-        let appended =
-            seen.filter(|_| is_repeatable && table.version == written.version).map(|(fingerprint, newest)| {
-                Appended::new(self.spec, table, fingerprint, newest.filter(|_| self.source.has_file_times))
-            });
-        let sequence = self.source.sequence().filter(|_| self.spec.appends());
+        let of_files = seen.as_ref().and_then(|(origin, _)| origin.sequence());
+        let sequence = self.source.sequence().or(of_files).filter(|_| self.spec.appends());
+        let appended = seen.map(|(origin, fingerprint)| {
+            let newest = origin.newest_file().filter(|_| self.source.has_file_times);
+            let appended = Appended::new(self.spec, table, fingerprint, newest);
+            if is_repeatable && table.version == written.version { appended } else { appended.unrepeatable() }
+        });
         let checkpoint = Checkpoint {
             selected: self.spec.refresh().sql.and_then(|sql| sql.columns),
             appended,

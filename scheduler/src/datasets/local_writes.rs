@@ -1,6 +1,9 @@
-//! The warning of `apply` for writes that only the stored rows have, if it discards them or a refresh will. No I/O.
+//! Writes that only the stored rows have: loads stop for them, or `apply` warns if the owner has accepted their loss. No I/O.
 use ancho_control::state::{Partition, Table};
-use ancho_core::spec::{DatasetSpec, Writes};
+use ancho_core::{
+    error::{Error, Result},
+    spec::{DatasetSpec, Writes},
+};
 
 use super::decision::{Change, is_disabled, stores_rows};
 
@@ -15,6 +18,24 @@ enum Written {
     Certainly,
     /// Its commits do not show whether statements or its source made them.
     Possibly,
+}
+
+/// Comes before `spec` loads rows into `table`, or replaces it.
+///
+/// # Errors
+/// `Invalid` if statements have written to it since its last load, and `spec` does not accept the loss of that.
+pub(super) fn check_expendable(table: &Table, spec: &DatasetSpec) -> Result<()> {
+    let was = table.dataset.as_ref().and_then(|dataset| dataset.spec().ok()).filter(|was| !was.is_view());
+    let is_written = was.is_some_and(|was| written(table, 0, &was) == Some(Written::Certainly));
+    if !is_written || spec.acceleration.recreate || spec.writes().may_be_undone() {
+        return Ok(());
+    }
+    Err(Error::invalid(format!(
+        "dataset {} was written to since its last load, and is not loaded again, since that could discard the writes; save \
+         its rows with CREATE TABLE … AS, then apply it once with `mode: file_create` to discard them, or with \
+         `write_mode: acceleration` to let refreshes do so",
+        spec.name
+    )))
 }
 
 /// For a table and its number of layout `swaps` before `spec` was applied, and the `action` that the apply reports.
@@ -40,8 +61,11 @@ fn written(table: &Table, swaps: u64, spec: &DatasetSpec) -> Option<Written> {
     if spec.is_topic() {
         return None;
     }
-    let is_newer =
-        |partition: &Partition| partition.commits.last().is_some_and(|c| c.table_version > loaded.loaded_version);
+    let is_newer = |partition: &Partition| {
+        let mut newer =
+            partition.commits.iter().rev().take_while(|commit| commit.table_version > loaded.loaded_version);
+        newer.any(|commit| table.alteration(commit.write_id).is_none())
+    };
     let has_newer = table.partitions.values().any(is_newer);
     if spec.is_streamed() {
         return (has_newer && spec.writes() == Writes::Local).then_some(Written::Possibly);
@@ -62,11 +86,13 @@ fn next_refresh(written: Written, was: &DatasetSpec, spec: &DatasetSpec) -> Opti
         // The key `write_mode: acceleration` has this notice of its own.
         let was_local = was.writes() == Writes::Local && spec.writes() != Writes::Local;
         was_local.then_some("the source's changes overwrite what was written, and a new copy of the table discards it")
-    } else if spec.acceleration.recreate || !(spec.appends() || spec.follows_changes()) {
+    } else if written == Written::Certainly && !spec.acceleration.recreate && !spec.writes().may_be_undone() {
         Some(
-            "a refresh discards what was written; copy the rows with CREATE TABLE … AS to keep them, or set \
-             `access: read` to refuse writes",
+            "its refreshes fail until it is applied once with `mode: file_create`, or with `write_mode: acceleration`; \
+             copy the rows with CREATE TABLE … AS to keep them",
         )
+    } else if spec.acceleration.recreate || !(spec.appends() || spec.follows_changes()) {
+        Some("a refresh discards what was written; copy the rows with CREATE TABLE … AS to keep them")
     } else {
         let text = "a refresh can undo changes to rows that the source has too, and a change of `refresh_mode` can \
                     discard all writes; copy the rows with CREATE TABLE … AS to keep them";

@@ -11,7 +11,7 @@
 //! * `catalogs` – a dataset for each table of a database
 //! * `alteration` – new column types without a new copy; `widening`: for numbers that outgrow theirs
 //! * `indexes` – those that a dataset takes from its source
-//! * `local_writes` – the warning for writes that an apply or a refresh discards
+//! * `local_writes` – what keeps an apply or a refresh from discarding writes
 //! * `pool` – the threads that loads run on
 //! * `pinning` – datasets that show an older snapshot
 //! * `queries` – datasets whose source is a query of this cluster

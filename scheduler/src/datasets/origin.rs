@@ -5,6 +5,7 @@ use ancho_sources::table::{ScanRequest, SourceTableRef};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
+use super::checkpoint::Checkpoint;
 use crate::context::StatementContext;
 
 /// Listed files, a remote table, or a query of this cluster.
@@ -21,15 +22,7 @@ impl Origin {
         match spec.source.remote_table() {
             Some(_) if spec.is_query() => Ok(Self::Query),
             Some(remote) => Ok(Self::Remote(remote.kind, Box::pin(ancho_sources::open(remote)).await?)),
-            None => {
-                let listing: Listing =
-                    engine.attempts(|_, _| async move { Ok(Listing::of(&spec.source).await?) }).await?;
-                if let Some(warning) = listing.warning() {
-                    tracing::warn!(dataset = spec.name, "{warning}");
-                    engine.request.notices.warn(format!("dataset {}: {warning}", spec.name));
-                }
-                Ok(Self::Files(listing))
-            }
+            None => Ok(Self::Files(engine.attempts(|_, _| async move { Ok(Listing::of(&spec.source).await?) }).await?)),
         }
     }
 
@@ -39,10 +32,7 @@ impl Origin {
     /// The metadata of a lake table cannot be read.
     pub(super) async fn fingerprint(&self) -> Result<Option<String>> {
         match self {
-            Self::Files(listing) => Ok(Some(digest(listing.files().iter().map(|file| {
-                let (modified, tag) = (file.last_modified.to_rfc3339(), file.e_tag.as_deref().unwrap_or_default());
-                format!("{}\0{}\0{modified}\0{tag}", file.location, file.size)
-            })))),
+            Self::Files(listing) => Ok(Some(of_files(listing, i64::MAX))),
             Self::Remote(RemoteKind::Databricks | RemoteKind::DeltaLake | RemoteKind::Iceberg, table) => {
                 let schema = table.schema();
                 let projection: Vec<usize> = (0..schema.fields().len()).collect();
@@ -56,12 +46,34 @@ impl Origin {
         }
     }
 
+    /// The latest modification time of a file, in microseconds since 1970. It numbers the states of a directory.
+    pub(super) fn sequence(&self) -> Option<i64> {
+        let Self::Files(listing) = self else { return None };
+        Some(listing.files().iter().map(|file| file.last_modified.timestamp_micros()).max().unwrap_or(0))
+    }
+
+    /// The [`sequence`](Self::sequence) of the last append, if the files up to that time are just those that it has read.
+    /// Times alone do not tell: a file that is moved, or uploaded slowly, appears with an old one.
+    pub(super) fn read_until(&self, checkpoint: &Checkpoint) -> Option<i64> {
+        let (Self::Files(listing), Some(last)) = (self, &checkpoint.appended) else { return None };
+        checkpoint.sequence.filter(|until| of_files(listing, *until) == last.fingerprint)
+    }
+
     /// The latest modification time of a file that is not in the future, in microseconds since 1970.
     pub(super) fn newest_file(&self) -> Option<i64> {
         let Self::Files(listing) = self else { return None };
         let now = super::retention::now().timestamp_micros();
         listing.files().iter().map(|file| file.last_modified.timestamp_micros()).filter(|at| *at <= now).max()
     }
+}
+
+/// The fingerprint of the files that were last modified up to a time.
+fn of_files(listing: &Listing, until_micros: i64) -> String {
+    let files = listing.files().iter().filter(|file| file.last_modified.timestamp_micros() <= until_micros);
+    digest(files.map(|file| {
+        let (modified, tag) = (file.last_modified.to_rfc3339(), file.e_tag.as_deref().unwrap_or_default());
+        format!("{}\0{}\0{modified}\0{tag}", file.location, file.size)
+    }))
 }
 
 /// The SHA-256 of the parts, in hexadecimal.

@@ -21,7 +21,7 @@ use ancho_sources::table::SourceTableRef;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{catalog::TableProvider, datasource::ViewTable, execution::SessionState};
 
-pub(super) use self::columns::{mismatch, selection};
+pub(super) use self::columns::{mismatch, reselects, selection};
 use self::{
     columns::{check_mapping, selected},
     files::{directory_columns, open_files, row_count},

@@ -64,7 +64,7 @@ impl StatementContext {
                 Err(Error::unsupported(format!("dataset {name} needs a `primary_key` to change rows in its source")))
             }
             WriteKind::Change(WriteForm::Changes) => Ok(()),
-            _ => check_takes_writes(table, kind),
+            _ => check_takes_writes(&self.node().state(), table, kind),
         }
     }
 

@@ -13,8 +13,9 @@ use ancho_core::{
     error::{Error, Result},
     ids::{TableId, WriteId},
     partition::{PartitionSpec, route::Route},
+    release::ClusterVersion,
     row_ids::PARTITION_COLUMN,
-    spec::Writes,
+    spec::{DISABLED_MODE, Writes},
     text_types::TextType,
     tree::{PlanTree, Tree},
 };
@@ -47,7 +48,7 @@ pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -
         kind,
         WriteKind::Append | WriteKind::Replace | WriteKind::Overwrite | WriteKind::Change(WriteForm::Changes)
     ) {
-        check_takes_writes(table, kind)?;
+        check_takes_writes(state, table, kind)?;
     }
     if state.pinned_copy(table).is_some()
         && matches!(kind, WriteKind::Append | WriteKind::Replace | WriteKind::Overwrite | WriteKind::Change(_))
@@ -74,11 +75,12 @@ pub(super) fn routed_target(table: &Table, kind: WriteKind<'_>, routes: Vec<Rout
     WriteTarget { partition_spec: routing(table, kind.overwrites(), None), ..target }
 }
 
-/// Refuses a statement's write to the stored rows of a dataset that is read-only, or whose source would miss it.
+/// Refuses a statement's write to the stored rows of a dataset that is read-only, whose refreshes could undo it, or whose
+/// source would miss it.
 ///
 /// # Errors
 /// `Unsupported`, saying what to do.
-pub(crate) fn check_takes_writes(table: &Table, kind: WriteKind<'_>) -> Result<()> {
+pub(crate) fn check_takes_writes(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -> Result<()> {
     let Some(dataset) = &table.dataset else { return Ok(()) };
     let (name, from) = (&table.name, &dataset.from);
     let text = match (table.writes(), kind) {
@@ -88,7 +90,14 @@ pub(crate) fn check_takes_writes(table: &Table, kind: WriteKind<'_>) -> Result<(
             "dataset {name} follows the changes of {from} and is read-only; write to the source, set `access: read_write` \
              for PostgreSQL or `write_mode: acceleration`, or copy it: CREATE TABLE … AS SELECT * FROM {name}"
         ),
-        (Writes::Default, _) => return Ok(()),
+        (Writes::Default, _) if dataset.refresh_mode == DISABLED_MODE || table.is_topic() => return Ok(()),
+        // A scheduler of version 4 does not store the key, so a dataset that has it cannot be told from the others.
+        (Writes::Default, _) if state.cluster_version() < ClusterVersion::V5 => return Ok(()),
+        (Writes::Default, _) => format!(
+            "dataset {name} is read-only, since a refresh from {from} could discard the write; change the source, apply the \
+             dataset with `write_mode: acceleration` to accept that, or copy it: CREATE TABLE … AS SELECT * FROM {name}"
+        ),
+        (Writes::UntilRefresh, _) => return Ok(()),
         (_, WriteKind::Overwrite) => {
             format!(
                 "replacing all rows of dataset {name} is not supported with its `write_mode`; use DELETE and INSERT"

@@ -235,8 +235,8 @@ impl DatasetSpec {
         let mut acceleration = match fields.get("acceleration") {
             Some((path, value)) => AccelerationSpec::read(&path, value, &declared, problems),
             None if declared.published => Some(AccelerationSpec::published()),
-            // A topic cannot be queried directly, so there is nothing to choose.
-            None if declared.is_topic() => {
+            // Neither can be queried directly, so there is nothing to choose.
+            None if declared.is_topic() || declared.is_sink() => {
                 let (path, empty) = (fields.path("acceleration"), Value::Mapping(serde_norway::Mapping::new()));
                 AccelerationSpec::read(&path, &empty, &declared, problems)
             }
@@ -273,7 +273,7 @@ impl DatasetSpec {
             source: source?,
             acceleration: acceleration?,
         };
-        spec.check_pushed(path, problems);
+        spec.check_sourceless(path, problems);
         spec.check_topic(path, problems);
         if let Some(Err(problem)) = spec.refresh_sql().map(|sql| check_refresh_sql(sql, &spec)) {
             problems.add(&path.key("acceleration").key(REFRESH_SQL), problem);

@@ -74,6 +74,10 @@ impl Declared<'_> {
         self.remote == Some(RemoteKind::Kafka)
     }
 
+    pub(super) fn is_sink(&self) -> bool {
+        self.remote == Some(RemoteKind::Sink)
+    }
+
     /// Whether the source has the table's rows, so that queries can read it instead.
     pub(super) fn can_fall_back(&self, mode: &str) -> bool {
         (is_batch(mode) && !self.is_query() && !self.is_topic())

@@ -258,8 +258,10 @@ fn what_is_not_built_is_refused_at_its_key_with_an_alternative() {
     let dataset = |from: &str, keys: &str| format!("datasets: [{{name: t, from: '{from}', acceleration: {{{keys}}}}}]");
     let from = "datasets[0].from";
     for (yaml, path, alternative) in [
-        (dataset("sink", ""), from, "CREATE TABLE"),
-        (dataset("sink:t", ""), from, "CREATE TABLE"),
+        (dataset("sink", ""), "datasets[0].columns", "the type of each column"),
+        (dataset("sink:t", "mode: memory"), "datasets[0].acceleration.mode", "write `file`"),
+        (dataset("sink", "enabled: false"), "datasets[0].acceleration", "enabled: true"),
+        (dataset("sink", "params: {pk_conflict_detection: none}"), "datasets[0].acceleration.params", "second row"),
         (dataset("cayenne", ""), from, "CREATE TABLE"),
         ("{catalogs: [{from: cayenne, name: c}], datasets: []}".to_owned(), "catalogs[0].from", "CREATE TABLE"),
     ] {

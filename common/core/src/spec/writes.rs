@@ -4,7 +4,7 @@ use serde_norway::Value;
 use super::{
     acceleration::AccelerationSpec,
     dataset::DatasetSpec,
-    modes::{CHANGES_MODE, Declared, FULL_MODE},
+    modes::{CHANGES_MODE, DISABLED_MODE, Declared, FULL_MODE},
     settings, stored,
 };
 use crate::table::{
@@ -29,10 +29,12 @@ const ALTERNATIVES: &str = "write `write_mode: acceleration` to keep writes in A
 /// What becomes of a statement that writes to a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Writes {
-    /// It changes the stored rows only, unless they follow a change stream or a snapshot.
+    /// It changes the stored rows, unless a refresh could undo that: then it is refused.
     Default,
     /// `access: read`
     Refused,
+    /// It changes the stored rows only, although a refresh can undo that.
+    UntilRefresh,
     /// It changes the stored rows only, although they follow a change stream.
     Local,
     /// It commits in the source, and returns once the stored rows show it.
@@ -55,6 +57,12 @@ impl Writes {
         matches!(self, Self::Through | Self::Back)
     }
 
+    /// Whether the owner has accepted that loads undo writes.
+    #[must_use]
+    pub fn may_be_undone(self) -> bool {
+        matches!(self, Self::UntilRefresh | Self::Local)
+    }
+
     /// Whether all rows must be deleted one by one, since replacing them would bypass the source or its stream.
     #[must_use]
     pub fn go_by_row(self) -> bool {
@@ -68,7 +76,8 @@ impl DatasetSpec {
     pub fn writes(&self) -> Writes {
         match stored::get(&self.acceleration.params, WRITES) {
             None => Writes::Default,
-            Some(ACCELERATION) => Writes::Local,
+            Some(ACCELERATION) if self.is_streamed() => Writes::Local,
+            Some(ACCELERATION) => Writes::UntilRefresh,
             Some(THROUGH) => Writes::Through,
             Some(BACK) => Writes::Back,
             Some(_) => Writes::Refused,
@@ -113,6 +122,7 @@ pub(super) fn read(
     let is_streamed = refresh_mode == CHANGES_MODE && declared.remote.is_some();
     let is_postgres = declared.remote == Some(RemoteKind::Postgres);
     let can_write_through = is_postgres && (is_streamed || refresh_mode == FULL_MODE);
+    let keeps_writes = is_accelerated && (refresh_mode == DISABLED_MODE || declared.is_topic());
     let writes = match (access, mode) {
         (Some(READ), _) => {
             if mode.is_some() {
@@ -152,10 +162,9 @@ pub(super) fn read(
             problems.add(&mode_path, format!("{needs}; {ALTERNATIVES}"));
             None
         }
-        (Some(_), None) => {
-            let effect = if is_streamed || !is_accelerated { "are refused" } else { "stay in Ancho" };
+        (Some(_), None) if !keeps_writes => {
             let text = format!(
-                "writes {effect}: they reach only a PostgreSQL source with `refresh_mode: changes` or `full`; \
+                "writes are refused: they reach only a PostgreSQL source with `refresh_mode: changes` or `full`; \
                  {ALTERNATIVES}"
             );
             problems.warn(&access_path, text);
@@ -166,9 +175,11 @@ pub(super) fn read(
             problems.warn(&mode_path, text);
             Some(ACCELERATION)
         }
-        (Some(_), Some(ACCELERATION)) if refresh_mode == FULL_MODE => {
-            problems.warn(&mode_path, "each refresh discards what was written");
-            None
+        (_, Some(ACCELERATION)) if !declared.published && !declared.is_topic() && !declared.is_sink() => {
+            if refresh_mode == FULL_MODE {
+                problems.warn(&mode_path, "each refresh discards what was written");
+            }
+            Some(ACCELERATION)
         }
         _ => None,
     };
@@ -241,11 +252,12 @@ mod tests {
     fn the_keys_decide_where_writes_go_and_moot_ones_get_a_notice() {
         for (source, keys, acceleration, expected, notice) in [
             (FILE, "", "", Writes::Default, None),
-            (FILE, "", "write_mode: acceleration", Writes::Default, None),
+            (FILE, "", "write_mode: acceleration", Writes::UntilRefresh, Some("discards")),
             (FILE, "access: read,", "", Writes::Refused, None),
             (FILE, "access: read,", "write_mode: write_through", Writes::Refused, Some("write_mode")),
-            (FILE, "access: read_write,", "", Writes::Default, Some("stay in Ancho")),
-            (FILE, "access: read_write,", "write_mode: acceleration", Writes::Default, Some("discards")),
+            (FILE, "access: read_write,", "", Writes::Default, Some("are refused")),
+            (FILE, "access: read_write,", "refresh_mode: disabled", Writes::Default, None),
+            (FILE, "access: read_write,", "write_mode: acceleration", Writes::UntilRefresh, Some("discards")),
             (FILE, OPT_IN, "", Writes::Default, Some("replication")),
             (POSTGRES, "", CHANGES, Writes::Default, None),
             (POSTGRES, "access: read_write,", CHANGES, Writes::Through, None),

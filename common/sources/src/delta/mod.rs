@@ -5,7 +5,7 @@ mod files;
 mod predicate;
 mod ratified;
 
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
@@ -38,11 +38,13 @@ use crate::{
 };
 
 /// One version of a table.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct DeltaTable {
     storage: Storage,
     snapshot: SnapshotRef,
-    columns: Columns,
+    columns: Arc<Columns>,
+    /// Leaves out the files that this version had.
+    after: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -79,7 +81,7 @@ pub(crate) async fn open_at(
     });
     let snapshot = snapshot.await.map_err(|error| error.context(&remote.from))?;
     let columns = Columns::of(&snapshot, reads_unsupported_as_text(remote));
-    Ok(Arc::new(DeltaTable { storage, snapshot, columns }))
+    Ok(Arc::new(DeltaTable { storage, snapshot, columns: Arc::new(columns), after: None }))
 }
 
 pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
@@ -114,6 +116,15 @@ impl SourceTable for DeltaTable {
         self.columns.unsupported.clone()
     }
 
+    fn sequence(&self) -> Option<i64> {
+        self.snapshot.version().try_into().ok()
+    }
+
+    fn added_after(&self, sequence: i64) -> Option<SourceTableRef> {
+        let after = u64::try_from(sequence).ok().filter(|after| *after <= self.snapshot.version())?;
+        Some(Arc::new(Self { after: Some(after), ..self.clone() }))
+    }
+
     fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
         filter::pushdown(filter, &self.columns.schema)
     }
@@ -121,8 +132,19 @@ impl SourceTable for DeltaTable {
     async fn splits(&self, request: ScanRequest<'_>) -> Result<Vec<Bytes>> {
         let condition = Condition::of_all(request.filters, &self.columns.with_statistics());
         let predicate = condition.as_ref().and_then(|condition| predicate::translate(condition, &self.columns.schema));
-        let snapshot = Arc::clone(&self.snapshot);
-        let files = with_engine(&self.storage, move |engine| files::list(engine, snapshot, predicate)).await?;
+        let (snapshot, after) = (Arc::clone(&self.snapshot), self.after);
+        let files = with_engine(&self.storage, move |engine| {
+            // If the log no longer has that version, every file counts as added.
+            let former = after.and_then(|version| {
+                let former = Snapshot::builder_for(snapshot.table_root().as_str()).at_version(version).build(engine);
+                files::list(engine, former.ok()?, None).ok()
+            });
+            let known: HashSet<String> = former.into_iter().flatten().map(|file| file.path).collect();
+            let mut files = files::list(engine, snapshot, predicate)?;
+            files.retain(|file| !known.contains(&file.path));
+            Ok(files)
+        });
+        let files = files.await?;
         let table = self.snapshot.table_root();
         let mut splits = Vec::new();
         for file in files {

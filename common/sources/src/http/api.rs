@@ -81,14 +81,7 @@ impl Api {
             let response = self.send(&client, &url, body).await?;
             let next = match self.0.pagination {
                 Pagination::UpTo(_) => client.next_page(&response)?,
-                Pagination::Unstated if links::next(&response.headers).is_some() => {
-                    tracing::warn!(
-                        url = self.name(request),
-                        "only the first page of the response is read; set `pagination` to `auto` or `disabled`"
-                    );
-                    None
-                }
-                Pagination::Unstated | Pagination::Disabled => None,
+                Pagination::Disabled => None,
             };
             bytes += response.body.size();
             let (status, content, now) = (response.status, response.body.into_bytes()?, now_ms());

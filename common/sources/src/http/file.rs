@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use ancho_core::{
-    error::Result,
+    error::{Error, Result},
     object_stores::SourceFile,
     source::{
         ReadOptions,
@@ -37,20 +37,20 @@ pub struct Part {
 }
 
 /// The file as it is now, and a store that has only it.
-/// It comes with a warning if the file is only a part of the answer.
 ///
 /// # Errors
-/// `Unavailable` if trying again may help; `NotFound`; `Invalid` if the server refuses the request.
-pub async fn open(remote: &Remote) -> Result<(Arc<dyn ObjectStore>, ObjectMeta, Option<&'static str>)> {
+/// `Unavailable` if trying again may help; `NotFound`; `Invalid` if the server refuses the request, or links to a next page.
+pub async fn open(remote: &Remote) -> Result<(Arc<dyn ObjectStore>, ObjectMeta)> {
     let options = Options::of(remote)?;
     let (store, has_next_page) =
         Box::pin(FileStore::open(&options)).await.map_err(|error| source_error(error.context(&remote.from)))?;
+    if has_next_page && options.pagination != Pagination::Disabled {
+        let text = "the response links to a next page, but a file is read from one response; read all pages as an API \
+                    with `request_query_filters: enabled`, or only the first with `pagination: disabled`";
+        return Err(Error::invalid(text).context(&remote.from));
+    }
     let meta = store.meta.clone();
-    let warning = (has_next_page && options.pagination != Pagination::Disabled).then_some(
-        "the response links to a next page, and only the first is read; read it as an API with \
-         `request_query_filters: enabled`, or accept that with `pagination: disabled`",
-    );
-    Ok((Arc::new(store) as Arc<dyn ObjectStore>, meta, warning))
+    Ok((Arc::new(store) as Arc<dyn ObjectStore>, meta))
 }
 
 /// The splits of a scan, at most `parallelism`. `store` is from [`open`].

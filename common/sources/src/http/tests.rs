@@ -165,16 +165,16 @@ async fn a_scan_sends_as_many_requests_at_once_as_it_may() {
 }
 
 #[tokio::test]
-async fn an_api_of_an_earlier_release_stays_at_its_first_page() {
+async fn an_api_of_an_earlier_release_keeps_its_definition_and_follows_links() {
     let stored = remote(&serve(1).await.0, &[]);
     let (mut applied, mut new) = (stored.clone(), stored.clone());
     pagination::set_default(&mut applied, Some(&stored));
     pagination::set_default(&mut new, None);
     assert_eq!(applied, stored);
-    let batches = Api::of(&stored).unwrap().fetch(Request::default(), 100).await.unwrap();
-    assert_eq!(batches.iter().map(RecordBatch::num_rows).sum::<usize>(), 2);
-    let error = Api::of(&new).unwrap().fetch(Request::default(), 100).await.unwrap_err();
-    assert!(error.message.contains("leads back"), "{error}");
+    for api in [&stored, &new] {
+        let error = Api::of(api).unwrap().fetch(Request::default(), 100).await.unwrap_err();
+        assert!(error.message.contains("leads back"), "{error}");
+    }
     pagination::set_default(&mut applied, Some(&new));
     assert_eq!(applied, new);
 }

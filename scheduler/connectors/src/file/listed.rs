@@ -22,7 +22,6 @@ pub struct Listing {
     source: Arc<SourceSpec>,
     store: Arc<dyn ObjectStore>,
     files: Vec<ObjectMeta>,
-    warning: Option<&'static str>,
 }
 
 impl Listing {
@@ -32,18 +31,12 @@ impl Listing {
     /// As [`list`].
     pub async fn of(source: &SourceSpec) -> Result<Self> {
         if let Some(remote) = source.remote() {
-            let (store, file, warning) = ancho_sources::http::file::open(remote).await?;
-            return Ok(Self { source: Arc::new(source.clone()), store, files: vec![file], warning });
+            let (store, file) = ancho_sources::http::file::open(remote).await?;
+            return Ok(Self { source: Arc::new(source.clone()), store, files: vec![file] });
         }
         let store = open_store(source)?;
         let files = list(store.as_ref(), source).await?;
-        Ok(Self { source: Arc::new(source.clone()), store, files, warning: None })
-    }
-
-    /// Why the files may lack rows of the source.
-    #[must_use]
-    pub fn warning(&self) -> Option<&'static str> {
-        self.warning
+        Ok(Self { source: Arc::new(source.clone()), store, files })
     }
 
     /// Sorted by path.
@@ -56,7 +49,7 @@ impl Listing {
     #[must_use]
     pub fn modified_since(&self, time: DateTime<Utc>) -> Self {
         let files = self.files.iter().filter(|file| file.last_modified >= time).cloned().collect();
-        Self { source: Arc::clone(&self.source), store: Arc::clone(&self.store), files, warning: self.warning }
+        Self { source: Arc::clone(&self.source), store: Arc::clone(&self.store), files }
     }
 
     /// Inspects the files.
@@ -88,6 +81,16 @@ pub fn with_last_modified(files: Arc<dyn TableProvider>) -> Result<Arc<dyn Table
     };
     let time = Field::new(LAST_MODIFIED, DataType::Timestamp(TimeUnit::Microsecond, Some("+00:00".into())), true);
     with_constant(table, time, |file| Ok(file.file.meta()?.last_modified.to_rfc3339_opts(SecondsFormat::Micros, true)))
+}
+
+/// Without the files that were last modified at `micros` since 1970, or before. Other tables are returned as they are.
+#[must_use]
+pub fn modified_after(files: &Arc<dyn TableProvider>, micros: i64) -> Arc<dyn TableProvider> {
+    let Some(table) = FileTable::of(files.as_ref()) else { return Arc::clone(files) };
+    let columns: Vec<Option<usize>> = (0..table.schema.fields().len()).map(Some).collect();
+    let mut newer = table.select(Arc::clone(&table.schema), &columns);
+    newer.files.retain(|file| !file.file.meta().is_ok_and(|meta| meta.last_modified.timestamp_micros() <= micros));
+    newer.into_provider()
 }
 
 /// The files with their paths or URLs as a last column. A filter on the column leaves out whole files.

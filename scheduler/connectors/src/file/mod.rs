@@ -29,7 +29,7 @@ use object_store::{ObjectMeta, ObjectStore};
 
 use self::provider::FileTable;
 pub use self::{
-    listed::{Listing, with_file_names, with_last_modified},
+    listed::{Listing, modified_after, with_file_names, with_last_modified},
     misfit::{first_misfit, why_no_time},
     splits::{SplitReader, Splits, first_null},
 };

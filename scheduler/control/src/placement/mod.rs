@@ -175,7 +175,7 @@ fn stamp_command(state: &ClusterState, command: &mut Command, default_replicas: 
     match command {
         Command::CreateTable(new) => {
             let spec = new.partition_spec.clone();
-            let is_kept = new.dataset.as_ref().is_none_or(|dataset| dataset.is_pushed()) && !new.name.is_temporary();
+            let is_kept = new.dataset.as_ref().is_none_or(|dataset| !dataset.has_source()) && !new.name.is_temporary();
             let replicas = durability::replicas(&new.params);
             if is_kept && replicas == 1 && state.snapshots.location.is_some() {
                 new.params.entry(DURABILITY.to_owned()).or_insert_with(|| Durability::ObjectStore.as_str().to_owned());

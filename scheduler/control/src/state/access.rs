@@ -449,7 +449,15 @@ impl ClusterState {
             return Ok(());
         }
         let (mut pending, mut seen) = (vec![name.clone()], BTreeSet::new());
+        let orphaned = |kind: &str, name: &TableName| {
+            Error::permission_denied(format!(
+                "permission denied: view {name} has lost its owner; give it one with ALTER {kind} … OWNER TO"
+            ))
+        };
         while let Some(name) = pending.pop() {
+            if self.table(&name).is_some_and(|table| self.has_lost_query_owner(table)) {
+                return Err(orphaned("MATERIALIZED VIEW", &name));
+            }
             let Some(view) = self.view(&name).filter(|_| seen.insert(name.clone())) else { continue };
             let mut owners: Vec<Access> = self.granted_owners(&name).map(|user| self.as_owner(user, access)).collect();
             if owners.is_empty() {
@@ -457,9 +465,7 @@ impl ClusterState {
             }
             for read in self.read_through(view, access).into_iter().filter(|read| self.has_relation(read)) {
                 if owners.iter().any(Access::is_nobody) {
-                    return Err(Error::permission_denied(format!(
-                        "permission denied: view {name} has lost its owner; give it one with ALTER VIEW … OWNER TO"
-                    )));
+                    return Err(orphaned("VIEW", &name));
                 }
                 let checked = owners.iter().try_for_each(|owner| owner.require_any_column(Privilege::Select, read));
                 checked.map_err(|error| error.context(&format!("view {name} reads with its owner's privileges")))?;

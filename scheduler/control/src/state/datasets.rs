@@ -64,6 +64,15 @@ impl Dataset {
         self.from.starts_with("cdc:")
     }
 
+    pub(crate) fn is_sink(&self) -> bool {
+        self.from == "sink" || self.from.starts_with("sink:")
+    }
+
+    /// Whether its rows could be loaded again.
+    pub(crate) fn has_source(&self) -> bool {
+        !self.is_pushed() && !self.is_sink()
+    }
+
     /// What was applied.
     ///
     /// # Errors
@@ -80,6 +89,12 @@ impl Table {
     #[must_use]
     pub fn is_pushed(&self) -> bool {
         self.dataset.as_ref().is_some_and(Dataset::is_pushed)
+    }
+
+    /// Whether it is a `sink` dataset.
+    #[must_use]
+    pub fn is_sink(&self) -> bool {
+        self.dataset.as_ref().is_some_and(Dataset::is_sink)
     }
 
     /// Whether it is a `kafka:` dataset.

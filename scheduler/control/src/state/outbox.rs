@@ -62,7 +62,8 @@ impl Table {
             return Error::unsupported(text).with(ancho_core::error::Condition::WrongObjectType);
         }
         Error::unsupported(format!(
-            "dataset {} has `access: read` and is read-only; apply it with `access: read_write` to write to it",
+            "dataset {} has `access: read` and is read-only; to write to it, remove that key and set `write_mode: acceleration`, or \
+             `access: read_write` for PostgreSQL",
             self.name
         ))
     }

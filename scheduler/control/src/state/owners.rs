@@ -267,10 +267,18 @@ impl ClusterState {
 
     /// The views whose owner was dropped, or lost them by `REVOKE ALL`.
     pub fn views_without_owner(&self) -> impl Iterator<Item = &TableName> {
-        self.accounts.owners.iter().filter_map(|(object, owner)| match object {
+        let plain = self.accounts.owners.iter().filter_map(|(object, owner)| match object {
             Owned::Table(name) if owner == NOBODY && self.owner(object).is_none() => Some(name),
             _ => None,
-        })
+        });
+        plain.chain(self.listed().filter(|table| self.has_lost_query_owner(table)).map(|table| &table.name))
+    }
+
+    /// Whether it is a materialized view of a user who was dropped. A user of that name since then has another ID.
+    pub(super) fn has_lost_query_owner(&self, table: &Table) -> bool {
+        let Some(owner) = table.query().and_then(|query| query.owner) else { return false };
+        let is_stored = owner.role.is_none() && owner.name != ADMIN && !self.is_subject(&owner.name);
+        is_stored && self.users().all(|(_, user)| user.id != owner.id)
     }
 
     /// Comes before a user's ownership of these objects ends without a successor.

@@ -42,7 +42,7 @@ impl Table {
     /// What an acknowledged write survives.
     #[must_use]
     pub fn durability(&self) -> Durability {
-        Durability::of(&self.params, self.dataset.is_some() && !self.is_pushed())
+        Durability::of(&self.params, self.dataset.as_ref().is_some_and(super::Dataset::has_source))
     }
 
     /// Whether a partition has enough owners for a write to be acknowledged.

@@ -106,6 +106,52 @@ pub(crate) fn plan<'a>(
     spec: &'a DatasetSpec,
 ) -> BoxFuture<'a, Result<Planned>> {
     Box::pin(async move {
+        let planned = unchecked(reader, state, attempt, spec).await?;
+        if !spec.appends() || !spec.acceleration.primary_key.is_empty() {
+            return Ok(planned);
+        }
+        let whose = match revises_rows(&planned.query) {
+            true => Some("its aggregates or windows".to_owned()),
+            false => revising_input(reader, state, spec).await?.map(|name| format!("{name}, which it reads")),
+        };
+        let Some(whose) = whose else { return Ok(planned) };
+        Err(Error::invalid(format!(
+            "{} appends, but new input changes the rows of {whose}, so it would keep both versions; set primary_key to \
+             the columns that identify a row, or refresh_mode to full",
+            spec.name
+        )))
+    })
+}
+
+/// A stored view that the dataset reads, directly or not, and whose query [revises rows](revises_rows).
+async fn revising_input(
+    engine: &StatementContext,
+    state: &ClusterState,
+    spec: &DatasetSpec,
+) -> Result<Option<TableName>> {
+    let ancestors = Graph::of(state, std::slice::from_ref(spec)).ancestors(&TableName::of_dataset(&spec.name))?;
+    for name in ancestors {
+        let input = state.table(&name).and_then(|table| table.dataset.as_ref()?.spec().ok());
+        let Some(input) = input.filter(DatasetSpec::is_query) else { continue };
+        let (input, owner) = (&input, &reader(engine, &input));
+        let revises = owner.attempts(|state, attempt| async move {
+            // One that cannot be planned is not refreshed either.
+            Ok(unchecked(owner, &state, &attempt, input).await.is_ok_and(|planned| revises_rows(&planned.query)))
+        });
+        if watched(input.query(), Box::pin(revises)).await? {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+
+fn unchecked<'a>(
+    reader: &'a StatementContext,
+    state: &'a ClusterState,
+    attempt: &'a Attempt,
+    spec: &'a DatasetSpec,
+) -> BoxFuture<'a, Result<Planned>> {
+    Box::pin(async move {
         let (view, session) = (as_view(spec)?, attempt.session());
         let access = access_of(&reader.request, state)?;
         for name in view.reads.iter().filter(|name| state.has_relation(name)) {
@@ -120,13 +166,6 @@ pub(crate) fn plan<'a>(
         let mut plan = attempt.logical(statement.clone(), None).await?;
         if !plan.get_parameter_names()?.is_empty() {
             return Err(Error::invalid("a view cannot have parameters").with(Condition::UnboundParameter));
-        }
-        if spec.appends() && spec.acceleration.primary_key.is_empty() && revises_rows(&plan) {
-            return Err(Error::invalid(format!(
-                "{} appends, but new input changes the rows of its aggregates or windows, so it would keep both versions; \
-                 set primary_key to the columns that identify a row, or refresh_mode to full",
-                spec.name
-            )));
         }
         if !view.columns.0.fields().is_empty() {
             plan = with_columns(plan, &view)?;

@@ -25,7 +25,7 @@ use crate::{
         note,
         origin::Origin,
         retention,
-        source::{Source, selection},
+        source::{Source, reselects},
     },
 };
 
@@ -104,13 +104,9 @@ pub(crate) async fn override_sql(engine: &StatementContext, name: &str, sql: Str
     }
     let patched = spec.with_refresh_sql(&sql)?;
     let table = state.table(&TableName::of_dataset(name));
-    if let Some(table) = table.filter(|table| spec.appends() && !was_never_loaded(table)) {
-        let (wanted, stored) =
-            (selection(&patched), table.schema.0.fields().iter().map(|field| field.name().to_lowercase()));
-        let names_all = wanted.as_ref().is_some_and(|names| names.iter().map(|name| name.to_lowercase()).eq(stored));
-        if !names_all && wanted != selection(&state.effective_spec(table)?) {
-            return Err(append::refusal(&spec, "refresh_sql would select other columns"));
-        }
+    if spec.appends() && table.is_some_and(|table| !was_never_loaded(table) && reselects(&state, table, &patched, None))
+    {
+        return Err(append::refusal(&spec, "refresh_sql would select other columns"));
     }
     if let (Some(selection), Some(table)) = (patched.refresh().sql, table) {
         let checked = check_names(engine, &state, table, &selection).map_err(|error| error.context("refresh_sql"));

@@ -1,4 +1,5 @@
 //! Which columns of a source a dataset takes, and whether they fit its table. No I/O.
+use ancho_control::state::{ClusterState, Table};
 use ancho_core::{
     convert::type_name,
     error::{Error, Result},
@@ -9,6 +10,8 @@ use ancho_core::{
 };
 use ancho_sources::table::UnsupportedColumn;
 use arrow::datatypes::{Field, Schema};
+
+use crate::datasets::checkpoint::Checkpoint;
 
 /// Checks `columns` and `unsupported_value_action` against the columns that the connector reads.
 pub(super) fn check_mapping(spec: &DatasetSpec, remote: &Remote, own: &Schema) -> Result<()> {
@@ -37,7 +40,15 @@ pub(crate) fn selection(spec: &DatasetSpec) -> Option<Vec<String>> {
     spec.refresh().sql?.columns
 }
 
-/// The same as the source spells them. `unsupported` are its columns that are not in `schema`.
+/// Whether `refresh_sql` selects other columns than when the table was loaded. `found` are those that it gives, if known.
+pub(crate) fn reselects(state: &ClusterState, table: &Table, spec: &DatasetSpec, found: Option<&Schema>) -> bool {
+    let names = |schema: &Schema| -> Vec<String> { schema.fields().iter().map(|f| f.name().to_lowercase()).collect() };
+    let wanted = selection(spec);
+    let found = found.map(names).or_else(|| Some(wanted.as_ref()?.iter().map(|name| name.to_lowercase()).collect()));
+    wanted != Checkpoint::of(state, table).selected && found != Some(names(&table.schema.0))
+}
+
+/// The columns of `refresh_sql` as the source spells them. `unsupported` are its columns that are not in `schema`.
 pub(super) fn selected(
     spec: &DatasetSpec,
     schema: &Schema,

@@ -16,10 +16,7 @@ use crate::{
 const MAX_BYTES: usize = 64 << 10;
 
 /// Connectors of the spec format that Ancho lacks, and what to use instead.
-const ALTERNATIVES: &[(&str, &str)] = &[
-    ("cayenne", "Cayenne tables are created with CREATE TABLE"),
-    ("sink", "for a table without a source, use CREATE TABLE"),
-];
+const ALTERNATIVES: &[(&str, &str)] = &[("cayenne", "Cayenne tables are created with CREATE TABLE")];
 
 impl Location {
     /// The local files that using the location opens.

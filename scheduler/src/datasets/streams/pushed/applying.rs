@@ -1,4 +1,4 @@
-//! What `apply` and `refresh` do to a `cdc:` dataset. Neither discards rows.
+//! What `apply` and `refresh` do to a `cdc:` or `sink` dataset. Neither discards rows.
 use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, Command, Dataset, Table, TableName, fixed_difference};
@@ -7,12 +7,13 @@ use ancho_core::{
     clock::now_ms,
     durability::DURABILITY,
     error::{Error, Result},
+    release::ClusterVersion,
     source::remote::mapping,
     spec::DatasetSpec,
 };
 use ancho_frontend::caller::Caller;
 use ancho_sources::changes::Position;
-use arrow::datatypes::{Field, Schema};
+use arrow::datatypes::Schema;
 use serde_json::Value;
 
 use super::{
@@ -28,10 +29,15 @@ use crate::{
     },
 };
 
-/// Refuses to give a dataset the source `cdc:` instead of another one, or the reverse.
+/// Refuses to give a dataset the source `cdc:` or `sink` instead of another one, or the reverse.
 pub(crate) fn check_source(state: &ClusterState, spec: &DatasetSpec) -> Result<()> {
+    if spec.is_sink() {
+        state.require(ClusterVersion::V5, "a `sink` dataset")?;
+    }
     match state.table(&TableName::of_dataset(&spec.name)).filter(|table| table.dataset.is_some()) {
-        Some(table) if table.is_pushed() != spec.is_pushed() => Err(would_discard(table, "another kind of source")),
+        Some(table) if (table.is_pushed(), table.is_sink()) != (spec.is_pushed(), spec.is_sink()) => {
+            Err(would_discard(table, "another kind of source"))
+        }
         _ => Ok(()),
     }
 }
@@ -41,13 +47,17 @@ pub(crate) async fn apply(engine: &StatementContext, spec: &DatasetSpec, refresh
     let (state, name) = (engine.node().linearizable().await?, TableName::of_dataset(&spec.name));
     check_source(&state, spec)?;
     if let Some(table) = state.table(&name).filter(|_| refresh) {
+        if spec.is_sink() {
+            return Err(Error::invalid(format!("dataset {name} is a sink, so there is nothing to refresh")));
+        }
         return Ok(done(spec, "followed", table.rows()));
     }
-    let fields: Vec<Field> =
-        mapping::declared_types(remote_of(spec)?).into_iter().map(|(name, own)| Field::new(name, own, true)).collect();
+    let fields = mapping::declared_fields(remote_of(spec)?);
     let schema =
         columns::stored(column_types::stored(spec, &Schema::new(fields))?.as_ref(), &spec.acceleration.primary_key);
-    decoder(spec, &schema)?;
+    if spec.is_pushed() {
+        decoder(spec, &schema)?;
+    }
     aggregates::check(engine, spec, &schema)?;
     retention::check(engine, spec, &schema)?;
     let restored = Box::pin(Applier::new(engine).bootstrap(spec)).await?;
@@ -107,6 +117,6 @@ fn column_changes(table: &Table, wanted: &Schema) -> Result<Vec<ColumnChange>> {
 fn would_discard(table: &Table, what: &str) -> Error {
     let name = &table.name;
     Error::invalid(format!(
-        "{what} would discard data of dataset {name} that `cdc:` cannot load again; to start over, DROP TABLE {name} first"
+        "{what} would discard data of dataset {name} that cannot be loaded again; to start over, DROP TABLE {name} first"
     ))
 }

@@ -163,7 +163,7 @@ impl Options {
             health_probe: None,
             is_text: false,
             json_path: None,
-            pagination: Pagination::Unstated,
+            pagination: Pagination::UpTo(DEFAULT_MAX_PAGES),
         })
     }
 

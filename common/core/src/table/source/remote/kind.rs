@@ -2,12 +2,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Declaration, cdc, databricks, debezium, dynamodb, flight_sql, http, kafka, lake, localpod, mongodb, mysql, postgres,
+    Declaration, Problem, cdc, databricks, debezium, dynamodb, flight_sql, http, kafka, lake, localpod, mongodb, mysql,
+    postgres,
 };
 use crate::table::source::Secret;
 
 pub(crate) const SUPPORTED: &str = "use file://, s3://, gs://, abfss://, http(s)://, postgres:, mysql:, mongodb:, dynamodb:, flightsql:, \
-    kafka:, debezium:, cdc:, localpod:, databricks:, delta_lake: or iceberg:";
+    kafka:, debezium:, cdc:, localpod:, sink, databricks:, delta_lake: or iceberg:";
 
 /// Which connector reads a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +41,8 @@ pub enum RemoteKind {
     FlightSql,
     /// `kafka:topic`
     Kafka,
+    /// `sink` or `sink:name`: there is no source.
+    Sink,
 }
 
 impl RemoteKind {
@@ -48,6 +51,9 @@ impl RemoteKind {
     pub fn of(from: &str) -> Option<Self> {
         if from.trim().strip_prefix("spice.ai").is_some_and(|rest| rest.starts_with(['/', ':'])) {
             return Some(Self::FlightSql);
+        }
+        if from.trim() == "sink" {
+            return Some(Self::Sink);
         }
         match from.trim().split_once(':')?.0 {
             "http" | "https" => Some(Self::Http),
@@ -100,6 +106,17 @@ impl RemoteKind {
             Self::Databricks => databricks::DECLARATION,
             Self::FlightSql => flight_sql::DECLARATION,
             Self::Kafka => kafka::DECLARATION,
+            Self::Sink => Declaration {
+                modes: &["disabled"],
+                is_database: false,
+                problems: |remote| {
+                    let message = "`sink` has no parameters: remove it";
+                    let problem = |name: &String| Problem { param: Some(name.clone()), message: message.to_owned() };
+                    remote.params.keys().map(problem).collect()
+                },
+                is_ignored: |_| false,
+                local_paths: |_| Ok(Vec::new()),
+            },
         }
     }
 
