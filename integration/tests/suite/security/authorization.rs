@@ -322,8 +322,6 @@ mod full {
         let copy = format!("COPY keyed FROM '{}'", cluster.path("files/keyed.csv").display());
         let row = RecordBatch::try_from_iter([("k", Arc::new(Int64Array::from(vec![1])) as ArrayRef)])?;
         let ida = cluster.user("ida", &["INSERT ON keyed", "READ FILES"]).await?;
-        // Only there does a plain INSERT replace a row.
-        ida.update("SET dialect = 'ancho'").await?;
         let skipping = [
             "INSERT INTO keyed VALUES (1, 'x'), (2, 'new') ON CONFLICT DO NOTHING",
             "INSERT OR IGNORE INTO keyed VALUES (1, 'x')",

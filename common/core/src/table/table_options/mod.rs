@@ -160,12 +160,11 @@ table_options! {
     undo_retention: Option<Duration> = None, "the cluster's: `1d` with an object store, else 0";
     UNDO_RETENTION, General, Allowed, Custom("a duration up to `90d`", undo::parse_retention);
 
-    /// whether an insert or a load of a primary key that exists fails, or [replaces the row](tables/upserts.md). Datasets always replace it
+    /// whether inserts and loads are [upserts](tables/upserts.md); not for datasets
     replaces_rows: bool = false, "`error`";
     ON_CONFLICT, General, Allowed, Words(&[("error", false), ("replace", true)]);
 
-    /// the [version of a row](tables/upserts.md#keeping-the-newest-row): of the rows with one primary key, the one with the greatest
-    /// value stays. In a dataset it decides only among the rows of the source. To change it, `ALTER TABLE` copies the table
+    /// of rows with one primary key, the [newest](tables/upserts.md#keeping-the-newest-row) by this column stays. In a dataset, `INSERT` ignores it
     time_column: Option<String> = None, "none";
     TIME_COLUMN, General, Fixed, Custom("an integer, date or timestamp column", parse_column);
 
