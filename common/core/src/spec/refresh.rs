@@ -7,6 +7,7 @@ use super::{
     statements::{split_delete, split_select},
     stored::{self, parse_duration},
 };
+use crate::{runtime::error::Result, table::partition::PartitionSpec, values::dialect::SqlDialect};
 
 /// As a time column, the modification time of a row's file, unless the files have a column of this name.
 pub const LAST_MODIFIED: &str = "last_modified";
@@ -66,7 +67,7 @@ pub enum ReadyState {
 pub struct RefreshSql {
     /// `None` for `*`. Unquoted names are in lower case, and also match a column that differs only in case.
     pub columns: Option<Vec<String>>,
-    /// A SQL expression with unqualified column names and no subqueries.
+    /// A SQL expression with unqualified column names and no subqueries, after the name of its [dialect](SqlDialect::view).
     pub filter: Option<String>,
 }
 
@@ -142,7 +143,13 @@ impl DatasetSpec {
             jitter: jitter.min(interval.unwrap_or(jitter)),
             max_retries: text(stored::MAX_RETRIES).and_then(|count| count.parse().ok()),
             always_on_startup: text(stored::ON_STARTUP) == Some("always"),
-            sql: text(stored::REFRESH_SQL).and_then(|sql| split_select(sql, &self.name).ok()),
+            sql: text(stored::REFRESH_SQL).and_then(|sql| {
+                let parts = split_select(sql, &self.name).ok()?;
+                Some(RefreshSql {
+                    filter: parts.filter.map(|filter| SqlDialect::of_stored(sql).0.view(&filter)),
+                    ..parts
+                })
+            }),
             data_window: time(stored::DATA_WINDOW),
             time_format: text(stored::TIME_FORMAT).and_then(TimeFormat::named),
             time_partition_column: text(stored::PARTITION_COLUMN).map(str::to_owned),
@@ -154,7 +161,8 @@ impl DatasetSpec {
             },
             use_source_on_zero_results: text(stored::ON_ZERO_RESULTS) == Some("use_source"),
             retention_period: retention.map(|policy| policy.period).or_else(|| time(stored::RETENTION_PERIOD)),
-            retention_filter: text(stored::RETENTION_SQL).and_then(|sql| split_delete(sql, &self.name).ok()),
+            retention_filter: text(stored::RETENTION_SQL)
+                .and_then(|sql| Some(SqlDialect::of_stored(sql).0.view(&split_delete(sql, &self.name).ok()?))),
             retention_interval: retention
                 .map(|policy| policy.check_interval)
                 .or_else(|| time(stored::RETENTION_INTERVAL)),
@@ -183,7 +191,39 @@ impl DatasetSpec {
         u64::from(stated.unwrap_or(DEFAULT_MAX_LOG_MB)) << 20
     }
 
-    /// `refresh_sql` as written.
+    /// Gives the SQL of a spec that was just read its stored form. A text among `kept` goes on with the meaning that it has
+    /// there, since another one would load the dataset again. Any other gets today's only if it `may_name_release`.
+    ///
+    /// # Errors
+    /// The query is too long.
+    pub fn settle_sql(&mut self, kept: &[String], may_name_release: bool) -> Result<()> {
+        let settled = |written: &str, new: String| match kept.iter().find(|own| SqlDialect::shown(own) == written) {
+            Some(own) => own.clone(),
+            None if may_name_release => new,
+            None => SqlDialect::shown(&new).into_owned(),
+        };
+        for sql in &mut self.acceleration.partition_by {
+            *sql = settled(sql, PartitionSpec::written(sql));
+        }
+        for key in [stored::REFRESH_SQL, stored::RETENTION_SQL] {
+            let sql = stored::get(&self.acceleration.params, key).map(|sql| settled(sql, SqlDialect::Ancho.view(sql)));
+            stored::set(&mut self.acceleration.params, key, sql.as_deref());
+        }
+        let Some(mut query) = self.query().filter(|_| !self.is_materialized_view()) else { return Ok(()) };
+        query.sql = settled(&query.sql, SqlDialect::Ancho.view(&query.sql));
+        self.set_query(&query)
+    }
+
+    /// The texts that [`Self::settle_sql`] gave it.
+    #[must_use]
+    pub fn stored_sql(&self) -> Vec<String> {
+        let filters =
+            [stored::REFRESH_SQL, stored::RETENTION_SQL].map(|key| stored::get(&self.acceleration.params, key));
+        let texts = filters.into_iter().flatten().map(str::to_owned).chain(self.query().map(|query| query.sql));
+        texts.chain(self.acceleration.partition_by.iter().cloned()).collect()
+    }
+
+    /// `refresh_sql` as it is stored.
     #[must_use]
     pub fn refresh_sql(&self) -> Option<&str> {
         stored::get(&self.acceleration.params, stored::REFRESH_SQL)

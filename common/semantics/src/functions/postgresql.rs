@@ -8,13 +8,14 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
+pub use ancho_core::calendar::offsets::without_offset;
 use ancho_core::{
     dialect::{NUMERIC, QUOTIENT},
     error::Error,
     postgres::{Encoder, Format, PgType},
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray, Float64Array, timezone::Tz},
+    array::{Array, ArrayRef, AsArray, Float64Array},
     compute::cast,
     datatypes::{DataType, Float64Type, Int64Type},
 };
@@ -154,22 +155,6 @@ pub fn aggregate(name: &str) -> Result<Arc<AggregateUDF>> {
 
 fn missing(name: &str) -> DataFusionError {
     Error::internal(format!("function {name} is not registered")).into()
-}
-
-/// The text of a timestamp without its offset from UTC or its zone, which a cast to a local time ignores.
-#[must_use]
-pub fn without_offset(text: &str) -> &str {
-    let Some(time) = text.find(':') else { return text };
-    if let Some((clock, zone)) = text[time..].trim_end().rsplit_once(' ')
-        && zone.parse::<Tz>().is_ok()
-    {
-        return text[..time + clock.len()].trim_end();
-    }
-    let Some(start) = text[time..].find(['+', '-']).map(|sign| time + sign) else { return text };
-    let offset = text[start + 1..].trim_end();
-    let is_offset = !offset.is_empty() && offset.bytes().all(|byte| byte.is_ascii_digit() || byte == b':');
-    // A name may precede it, as in `MST+7`.
-    if is_offset { without_offset(text[..start].trim_end()) } else { text }
 }
 
 fn floats(values: &ArrayRef) -> Result<Float64Array> {

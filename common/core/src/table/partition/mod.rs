@@ -13,6 +13,7 @@ pub mod hash;
 pub mod key;
 pub mod limit;
 pub mod prune;
+mod revised;
 pub mod route;
 pub mod spec;
 pub mod split;

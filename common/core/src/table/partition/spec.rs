@@ -19,10 +19,14 @@ use super::{
     auto::{AutoLayout, SpreadBy},
     functions, hash,
     key::{self, PartitionKey},
+    revised::revised,
 };
-use crate::runtime::{
-    error::{Error, Result},
-    tree::Tree,
+use crate::{
+    runtime::{
+        error::{Error, Result},
+        tree::Tree,
+    },
+    values::dialect::SqlDialect,
 };
 
 /// Declared partitioning: SQL expressions over the table's columns, none for an unpartitioned table.
@@ -46,6 +50,69 @@ impl PartitionSpec {
     pub fn new(expressions: Vec<String>) -> Self {
         Self { expressions, hash_version: hash::HASH_VERSION }
     }
+
+    /// An expression that a client wrote, in the form that [`Self::over`] takes.
+    #[must_use]
+    pub fn written(sql: &str) -> String {
+        let (dialect, text) = SqlDialect::Ancho.of_written(sql);
+        let is_plain = text.starts_with("bucket(") || text.chars().all(|c| c.is_alphanumeric() || c == '_');
+        if dialect.is_former() || is_plain { text.to_owned() } else { SqlDialect::Ancho.expression(text) }
+    }
+
+    /// For a table with these columns. Only an expression whose value differs from that in 0.3.0 names the release.
+    #[must_use]
+    pub fn over(expressions: Vec<String>, schema: &SchemaRef) -> Self {
+        Self::new(Vec::from_iter(expressions.into_iter().map(|sql| match SqlDialect::of_stored(&sql) {
+            (dialect, text) if !dialect.is_former() && !is_revised(text, schema) => text.to_owned(),
+            _ => sql,
+        })))
+    }
+
+    /// Whether 0.3.0 cannot read it.
+    #[must_use]
+    pub fn names_release(&self) -> bool {
+        self.expressions.iter().any(|sql| !SqlDialect::of_stored(sql).0.is_former())
+    }
+
+    /// Whether the declared expressions are these, in the meaning of whichever release.
+    #[must_use]
+    pub fn declares(&self, expressions: &[String]) -> bool {
+        self.declared()
+            .iter()
+            .map(|sql| SqlDialect::shown(sql))
+            .eq(expressions.iter().map(|sql| SqlDialect::shown(sql)))
+    }
+
+    /// The expressions for people.
+    #[must_use]
+    pub fn shown(&self) -> String {
+        Vec::from_iter(self.expressions.iter().map(|sql| SqlDialect::shown(sql))).join(", ")
+    }
+
+    /// The expressions as a statement must write them to get the same partitions.
+    #[must_use]
+    pub fn printed(&self, schema: &SchemaRef) -> Vec<String> {
+        Vec::from_iter(self.expressions.iter().map(|sql| match SqlDialect::of_stored(sql) {
+            (dialect, text) if dialect.is_former() && is_revised(text, schema) => dialect.expression(text),
+            (_, text) => text.to_owned(),
+        }))
+    }
+}
+
+fn context() -> SessionContext {
+    let context = SessionContext::new();
+    for function in crate::values::limits::bounded::with_checks(functions::all().into_iter().collect()) {
+        context.register_udf(function.as_ref().clone());
+    }
+    context.register_udf(crate::values::calendar::truncation::date_trunc().as_ref().clone());
+    context
+}
+
+/// Whether an expression is valid, and has another value today than in 0.3.0, or is refused.
+fn is_revised(sql: &str, schema: &SchemaRef) -> bool {
+    let Ok(columns) = DFSchema::try_from(Arc::clone(schema)) else { return false };
+    let Ok(expr) = context().parse_sql_expr(sql, &columns) else { return false };
+    matches!(classify(&expr, 0), Ok(Kind::Other)) && !matches!(revised(&expr, &columns), Ok(None))
 }
 
 /// What a partition expression computes, as far as pruning and co-location can use it.
@@ -113,18 +180,14 @@ impl Partitioner {
         if spec.expressions.is_empty() {
             return Ok(Self { schema, spec: spec.clone(), expressions: Vec::new() });
         }
-        let context = SessionContext::new();
-        for function in crate::values::limits::bounded::with_checks(functions::all().into_iter().collect()) {
-            context.register_udf(function.as_ref().clone());
-        }
-        context.register_udf(crate::values::calendar::truncation::date_trunc().as_ref().clone());
+        let context = context();
         let df_schema = DFSchema::try_from(schema.as_ref().clone())?;
         let expressions = spec
             .expressions
             .iter()
             .map(|sql| {
                 PartitionExpr::try_new(&context, &schema, &df_schema, sql)
-                    .map_err(|e| e.context(&format!("partition expression `{sql}`")))
+                    .map_err(|e| e.context(&format!("partition expression `{}`", SqlDialect::shown(sql))))
             })
             .collect::<Result<Vec<_>>>()?;
         for (i, expr) in expressions.iter().enumerate() {
@@ -242,6 +305,7 @@ impl Partitioner {
 
 impl PartitionExpr {
     fn try_new(context: &SessionContext, schema: &SchemaRef, df_schema: &DFSchema, sql: &str) -> Result<Self> {
+        let (dialect, sql) = SqlDialect::of_stored(sql);
         let expr = context.parse_sql_expr(sql, df_schema)?;
         check_deterministic(&expr)?;
         let mut columns: Vec<usize> = expr
@@ -259,6 +323,7 @@ impl PartitionExpr {
             Expr::Column(column) => Some(Column::new_unqualified(column.name()).quoted_flat_name()),
             _ => None,
         };
+        let expr = if dialect.is_former() { expr } else { revised(&expr, df_schema)?.unwrap_or(expr) };
         // Some functions, such as `coalesce`, exist for the planner only, which writes them as CASE.
         let physical = context.create_physical_expr(simplified(expr, df_schema)?, df_schema)?;
         let data_type = physical.data_type(schema)?;
@@ -308,9 +373,12 @@ impl PartitionExpr {
 
 /// The expression with equal types where they meet, as the planner would simplify it.
 pub(super) fn simplified(expr: Expr, schema: &DFSchema) -> Result<Expr> {
-    let context = SimplifyContext::builder().with_schema(Arc::new(schema.clone())).build();
-    let simplifier = ExprSimplifier::new(context);
+    let simplifier = simplifier(schema);
     Ok(simplifier.simplify(simplifier.coerce(expr, schema)?)?)
+}
+
+pub(super) fn simplifier(schema: &DFSchema) -> ExprSimplifier {
+    ExprSimplifier::new(SimplifyContext::builder().with_schema(Arc::new(schema.clone())).build())
 }
 
 fn check_deterministic(expr: &Expr) -> Result<()> {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{Array, ArrayRef, BooleanArray, Int64Array, new_null_array},
+    array::{Array, ArrayRef, BooleanArray, Int64Array, new_null_array, timezone::Tz},
     compute::{cast, concat, nullif, partition},
     datatypes::{DataType, Field, FieldRef, IntervalMonthDayNano, IntervalUnit, TimeUnit},
 };
@@ -24,7 +24,7 @@ use datafusion::{
 use super::{
     infinity::is_infinite,
     instants::{DAY, SECOND, datetime, nanoseconds, nanoseconds_of, on_arrays, tick, ticks, to_ticks, zone_of},
-    offsets::{offset_at, offset_at_local, parse_zone},
+    offsets::{LISTED_UNTIL, listed_offset_at, listed_offset_at_local, offset_at, offset_at_local, parse_zone},
 };
 use crate::runtime::error::{Condition, Error};
 
@@ -110,7 +110,12 @@ impl ScalarUDFImpl for Truncation {
             return Err(Error::invalid("the stride of date_bin must be positive").with(Condition::BadArgument).into());
         }
         let origin = take_origin(&mut arguments.args)?;
+        // Only an expression that 0.3.0 stored truncates in another zone than the session's, and it keeps its values.
+        let own = zone_of(&data_type);
+        let is_in_session = own.is_some() && own.as_deref() == arguments.config_options.execution.time_zone.as_deref();
+        let zone = || parse_zone(own.as_deref().unwrap_or("UTC"));
         let is_near = |value: i128| match self.kind {
+            Kind::Trunc if is_in_session && value >= nanoseconds(LISTED_UNTIL, SECOND) => false,
             Kind::Trunc => value.abs() < NEAR,
             Kind::Bin => value.abs() < NEAR && origin.abs() < NEAR && (value - origin).abs() < NEAR,
         };
@@ -132,7 +137,11 @@ impl ScalarUDFImpl for Truncation {
                 ((Some(value), Some(true)), _) if !step.is_null() => {
                     let value = nanoseconds(value, resolution);
                     let start = match self.kind {
-                        Kind::Trunc => truncated(value, &step.to_string().to_lowercase(), zone_of(&data_type))?,
+                        Kind::Trunc if is_in_session => truncated(value, &step.to_string().to_lowercase(), &zone()?)?,
+                        Kind::Trunc => {
+                            let offsets = (listed_offset_at as Offset, listed_offset_at_local as Offset);
+                            truncated_by(value, &step.to_string().to_lowercase(), &zone()?, offsets)?
+                        }
                         Kind::Bin => binned(value, stride(&step)?, origin)?,
                     };
                     to_ticks(start, resolution).map(Some)
@@ -202,8 +211,14 @@ fn out_of_range() -> datafusion::error::DataFusionError {
     Error::out_of_range("timestamp out of range").into()
 }
 
+type Offset = fn(&Tz, NaiveDateTime) -> i32;
+
 /// The start of the `unit` that an instant is in, by the calendar of `zone`.
-fn truncated(value: i128, unit: &str, zone: Option<Arc<str>>) -> Result<i128> {
+fn truncated(value: i128, unit: &str, zone: &Tz) -> Result<i128> {
+    truncated_by(value, unit, zone, (offset_at, offset_at_local))
+}
+
+fn truncated_by(value: i128, unit: &str, zone: &Tz, (at_instant, at_local): (Offset, Offset)) -> Result<i128> {
     let step = match unit {
         "microsecond" => tick(TimeUnit::Microsecond),
         "millisecond" => tick(TimeUnit::Millisecond),
@@ -214,8 +229,7 @@ fn truncated(value: i128, unit: &str, zone: Option<Arc<str>>) -> Result<i128> {
     if step > 0 {
         return Ok(floor(value, step.into()));
     }
-    let zone = parse_zone(zone.as_deref().unwrap_or("UTC"))?;
-    let offset = nanoseconds(offset_at(&zone, datetime(value)?).into(), SECOND);
+    let offset = nanoseconds(at_instant(zone, datetime(value)?).into(), SECOND);
     if unit == "hour" {
         return Ok(floor(value + offset, (3_600 * SECOND).into()) - offset);
     }
@@ -228,7 +242,7 @@ fn truncated(value: i128, unit: &str, zone: Option<Arc<str>>) -> Result<i128> {
         _ => Some(day),
     };
     let start = start.ok_or_else(out_of_range)?.and_time(NaiveTime::MIN);
-    Ok(nanoseconds_of(start) - nanoseconds(offset_at_local(&zone, start).into(), SECOND))
+    Ok(nanoseconds_of(start) - nanoseconds(at_local(zone, start).into(), SECOND))
 }
 
 /// The last multiple of `stride` from `origin` that is not after `value`. A stride has either months or days and time.

@@ -70,9 +70,15 @@ impl SqlDialect {
     /// The stored form of a query that was written in this dialect, unless it names its own.
     #[must_use]
     pub fn view(self, sql: &str) -> String {
-        let named = split_query(sql).and_then(|(name, text)| Some((self.inner(name)?, text)));
-        let (dialect, text) = named.unwrap_or((self, sql));
+        let (dialect, text) = self.of_written(sql);
         dialect.stored_name().map_or_else(|| text.to_owned(), |name| query_in(name, text))
+    }
+
+    /// The dialect of a text that was written in this one, and the text without the name of another.
+    #[must_use]
+    pub fn of_written(self, sql: &str) -> (Self, &str) {
+        let named = split_query(sql).or_else(|| split_expression(sql));
+        named.and_then(|(name, text)| Some((self.inner(name)?, text))).unwrap_or((self, sql))
     }
 
     /// The dialect of a stored query or expression, and its text as it was written.
@@ -89,30 +95,16 @@ impl SqlDialect {
     pub fn shown(stored: &str) -> Cow<'_, str> {
         match Self::of_stored(stored) {
             (Self::Ancho, text) => Cow::Borrowed(text),
-            (dialect @ Self::PostgreSql, text) => Cow::Owned(dialect.former().like(stored, text)),
+            (Self::PostgreSql, text) if split_query(stored).is_some() => Cow::Owned(Self::FormerPostgreSql.view(text)),
+            (Self::PostgreSql, text) => Cow::Owned(Self::FormerPostgreSql.stored_expression(text)),
             _ => Cow::Borrowed(stored),
-        }
-    }
-
-    /// Stored text in today's meaning, if it has the former one, and the reverse.
-    #[must_use]
-    pub fn in_other_release(stored: &str, is_query: bool) -> String {
-        match Self::of_stored(stored) {
-            (dialect, _) if !dialect.is_former() => Self::shown(stored).into_owned(),
-            (dialect, text) if is_query => dialect.current().query(text),
-            (dialect, text) => dialect.current().expression(text),
         }
     }
 
     /// Whether a text names a release anywhere, which 0.3.0 cannot read.
     #[must_use]
     pub fn names_release(sql: &str) -> bool {
-        ALL.iter().any(|dialect| sql.contains(&format!("'{}'", dialect.full_name())))
-    }
-
-    /// The stored form of `text`, which is a query if `other` is.
-    fn like(self, other: &str, text: &str) -> String {
-        if split_query(other).is_some() { self.view(text) } else { self.stored_expression(text) }
+        ALL.iter().any(|dialect| sql.contains(dialect.full_name()))
     }
 
     /// The value of the setting.
