@@ -84,7 +84,8 @@ impl Scheduler {
             self.propose(Command::RaiseClusterVersion { to }, Then::Nothing, context);
         }
         // A command of the next version, which must not reach the schedulers that cannot read it.
-        if !is_supported && let Some(table) = self.state.listed().next().map(|table| table.id) {
+        let table = self.state.listed().next().map(|table| table.id);
+        if !is_supported && let Some(table) = table {
             self.propose(Command::Undo(UndoChange::PurgeHistory { table, before: 0 }), Then::Nothing, context);
         }
         if executors.is_empty() || !context.rng.random_ratio(1, 40) {
