@@ -23,7 +23,7 @@ use datafusion::{
 use futures::FutureExt;
 
 pub use crate::bind::{
-    Catalog, FoundFunction, Protected, RowRule, Rules, Sought, SqlFunction, bare_unit, check_decimals,
+    Catalog, FoundFunction, Protected, RowRule, Rules, Sought, SqlFunction, bare_unit, bind_body, check_decimals,
     has_parameter_in_values, is_barrier, lambda_of, locate_in_body, locate_in_row, reference_of, unchecked,
     with_parameter_types,
 };

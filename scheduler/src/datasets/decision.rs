@@ -121,7 +121,7 @@ impl Request<'_> {
         let reasons = [
             (acceleration.recreate, "it has `mode: file_create`"),
             (table.primary_key != acceleration.primary_key, "`primary_key` changed"),
-            (table.partition_spec.declared() != acceleration.partition_by, "`partition_by` changed"),
+            (!table.partition_spec.declares(&acceleration.partition_by), "`partition_by` changed"),
             (self.has_more_columns || mismatch(&table.schema.0, self.columns).is_some(), "its columns changed"),
             (fixed_difference(&table.params, &params).is_some(), "a parameter changed that cannot change in place"),
             (self.unserved, "a partition is unavailable"),
@@ -178,7 +178,7 @@ pub(super) fn declared(table: &Table) -> Result<&Dataset> {
 /// Whether a table is as it would be made for a dataset whose source has these columns.
 pub(super) fn is_made_for(table: &Table, spec: &DatasetSpec, schema: &SchemaRef) -> bool {
     mismatch(&table.schema.0, schema).is_none()
-        && table.partition_spec.declared() == spec.acceleration.partition_by
+        && table.partition_spec.declares(&spec.acceleration.partition_by)
         && table.primary_key == spec.acceleration.primary_key
         && fixed_difference(&table.params, &spec.table_params_for(schema)).is_none()
 }

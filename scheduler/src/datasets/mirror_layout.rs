@@ -66,7 +66,7 @@ fn completed(spec: &DatasetSpec, set: &SnapshotSet) -> DatasetSpec {
 fn wants_same_files(spec: &DatasetSpec, set: &SnapshotSet, layout: &PartitionSpec) -> bool {
     let params = spec.table_params();
     let (own, published) = (TableOptions::parse(&params), TableOptions::parse(&set.params));
-    spec.acceleration.partition_by == layout.declared()
+    layout.declares(&spec.acceleration.partition_by)
         && layout.hash_version == PartitionSpec::default().hash_version
         && (own.spreads || layout.auto_layout().is_none())
         && !own.in_memory

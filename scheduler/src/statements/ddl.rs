@@ -112,6 +112,9 @@ pub async fn create_request(
     let primary_key = primary_key(&create.constraints, &schema)?;
     let name = table_name(&create.name)?;
     let mut table = new_table(name, schema, partition_by, primary_key, params)?;
+    if let Some(topology) = session.config().get_extension::<Topology>() {
+        super::stored_sql::check_partitioning(&topology.state, &table.partition_spec)?;
+    }
     key_name.as_deref().map_or(Ok(()), check_name)?;
     if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| !table.primary_key.is_empty()) {
         let name = stored_key_name(&topology.state, &table.name, key_name);
@@ -157,7 +160,7 @@ fn refuse_unsupported(create: &CreateTable) -> Result<()> {
 
 /// The stored form of partition expressions.
 pub(super) fn expressions(list: &[SqlExpr]) -> Vec<String> {
-    list.iter().map(ToString::to_string).collect()
+    list.iter().map(|expr| ancho_core::partition::PartitionSpec::written(&expr.to_string())).collect()
 }
 
 fn table_params(given: CreateTableOptions) -> Result<BTreeMap<String, String>> {

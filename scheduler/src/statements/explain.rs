@@ -119,7 +119,7 @@ pub(super) async fn logical(
 ) -> Result<Option<LogicalPlan>> {
     Ok(Some(match statement {
         Statement::Query(statement) => {
-            let statement = super::show_create::resolved(statement, state, attempt.session())?;
+            let statement = Box::pin(super::show_create::resolved(statement, state, attempt.session())).await?;
             attempt.logical(ctid::selected(statement, attempt.session())?, parameters).await?
         }
         Statement::Insert(statement) => {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use ancho_control::state::{ClusterState, NewTable, Table, TableName};
 use ancho_core::{
     alter::check_visible_names,
+    dialect::SqlDialect,
     error::{Error, Result},
+    partition::PartitionSpec,
     spec::Writes,
     table_options::ON_CONFLICT,
 };
@@ -38,7 +40,12 @@ use crate::{
 /// A column or the layout is not supported.
 pub fn ingested_table(name: TableName, schema: &Schema, layout: TableLayout) -> Result<NewTable> {
     check_visible_names(schema)?;
-    new_table(name, source_schema(schema), layout.partition_by, layout.primary_key, layout.params)
+    laid_out(name, source_schema(schema), layout)
+}
+
+fn laid_out(name: TableName, columns: Arc<Schema>, layout: TableLayout) -> Result<NewTable> {
+    let partition_by = layout.partition_by.iter().map(|sql| PartitionSpec::written(sql)).collect();
+    new_table(name, columns, partition_by, layout.primary_key, layout.params)
 }
 
 impl StatementContext {
@@ -162,7 +169,8 @@ impl StatementContext {
             (Box::pin(self.ingested_columns(&schema)).await?, TableLayout::read(schema.metadata())?);
         check_visible_names(&columns)?;
         key_rule::imply(&self.node().state(), &mut layout.params);
-        let table = new_table(name.clone(), columns, layout.partition_by, layout.primary_key, layout.params)?;
+        let table = laid_out(name.clone(), columns, layout)?;
+        super::stored_sql::check_partitioning(&self.local_state(), &table.partition_spec)?;
         let or_replace = ingest.there == WhereThere::Replace;
         let table = NewTable { or_replace, ..table };
         let Begun::Load(load) = self.begin_table(table).await? else {
@@ -199,8 +207,10 @@ fn check_layout(state: &ClusterState, table: &Table, stated: &TableLayout) -> Re
         }
     }
     let unspaced = |list: &[String]| list.join(",").replace(' ', "");
+    let declared =
+        Vec::from_iter(table.partition_spec.declared().iter().map(|sql| SqlDialect::shown(sql).into_owned()));
     for (what, stated, actual) in [
-        ("partitioning", &stated.partition_by, table.partition_spec.declared()),
+        ("partitioning", &stated.partition_by, declared.as_slice()),
         ("primary key", &stated.primary_key, table.primary_key.as_slice()),
     ] {
         if !stated.is_empty() && unspaced(stated) != unspaced(actual) {

@@ -60,7 +60,10 @@ pub(super) fn statement(verb: Verb, subject: Statement) -> Result<Statement> {
 /// What to plan for any statement that is a [`Statement::Query`].
 pub(super) async fn resolved(attempt: &Attempt, state: &ClusterState, statement: &DfStatement) -> Result<DfStatement> {
     let Some((query, is_summary)) = inspected(statement) else {
-        return ctid::selected(show_create::resolved(statement, state, attempt.session())?, attempt.session());
+        return ctid::selected(
+            Box::pin(show_create::resolved(statement, state, attempt.session())).await?,
+            attempt.session(),
+        );
     };
     let subject = DfStatement::Statement(Box::new(Sql::Query(Box::new(query.clone()))));
     let columns = attempt.announced(&without_aliased(Box::pin(attempt.logical(subject, None)).await?)?)?;

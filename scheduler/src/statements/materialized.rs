@@ -220,10 +220,11 @@ async fn definition(
         owner,
         ..StoredQuery::default()
     };
-    let (spec, warnings) = checked(options, Spanned::span, |some| {
+    let (mut spec, warnings) = checked(options, Spanned::span, |some| {
         let query = StoredQuery { options: ddl::options(some.to_vec())?, ..query.clone() };
         DatasetSpec::materialized_view(view.name.to_string(), &query)
     })?;
+    spec.settle_sql(&[], super::stored_sql::may_name_release(state))?;
     engine.request.notices.add_all(&warnings);
     Ok(spec)
 }

@@ -44,6 +44,7 @@ mod show_create;
 mod signals;
 pub mod snapshot_sql;
 pub mod statement;
+pub(crate) mod stored_sql;
 mod temporary;
 mod text_columns;
 mod through;

@@ -76,6 +76,7 @@ async fn set(engine: &StatementContext, name: &TableName, expressions: &[Expr], 
             new_table(name.clone(), schema, ddl::expressions(list), key, table.params.clone())
         };
         let spec = checked(expressions, |expr| in_expression(expr, &table.schema.0), partitioned)?.partition_spec;
+        super::stored_sql::check_partitioning(&state, &spec)?;
         routes(&state, &table)?;
         Ok((table.id, relayout::request(engine, &table, spec.clone(), false).boxed().await?, spec))
     });

@@ -90,7 +90,7 @@ impl StatementContext {
                 (Arc::clone(&none), none)
             }
             Statement::CreateTable(create) => {
-                let mut create = like::expanded(create.as_ref().clone(), &state, self.dialect())?;
+                let mut create = like::expanded(create.as_ref().clone(), &state)?;
                 super::constraints::foreign_keys::take(&mut create);
                 let request = match self.sought.is_some() {
                     true => super::positions::located_request(attempt.session(), create).boxed().await?,

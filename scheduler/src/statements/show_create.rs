@@ -18,6 +18,7 @@ use ancho_core::{
 use ancho_planner::catalog::{
     DEFAULT_SCHEMA,
     functions::{self, FunctionName},
+    names::Names,
     object_ids, object_name,
     scope::Scope,
 };
@@ -32,16 +33,30 @@ use datafusion::{
     sql::parser::Statement as DfStatement,
 };
 
-use super::constraints::{foreign_keys, like};
+use super::{
+    constraints::{foreign_keys, like},
+    stored_sql::{Place, printable},
+};
+use crate::datasets::queries::plan::as_view;
 
 /// The statement to plan: for `SHOW CREATE TABLE` a query of constants, and otherwise the statement itself.
-pub(super) fn resolved(statement: &DfStatement, state: &ClusterState, session: &SessionState) -> Result<DfStatement> {
+pub(super) async fn resolved(
+    statement: &DfStatement,
+    state: &ClusterState,
+    session: &SessionState,
+) -> Result<DfStatement> {
     let DfStatement::Statement(sql) = statement else { return Ok(statement.clone()) };
     let Sql::ShowCreate { obj_type, obj_name } = sql.as_ref() else { return Ok(statement.clone()) };
     if *obj_type == ShowCreateObject::Function {
         let name = FunctionName::of(obj_name, &session.config().get_extension::<Scope>().unwrap_or_default())?;
-        let each = name.find(state, None).into_iter().map(|function| functions::definition(function, &function.sql));
-        let text = each.reduce(|all, next| format!("{};\n{next}", all.trim_end())).ok_or_else(|| no_function(&name))?;
+        let mut each = Vec::new();
+        for function in name.find(state, None) {
+            each.push(functions::definition(function, &Place::Body(function).printed(session, &function.sql).await));
+        }
+        let text = each
+            .into_iter()
+            .reduce(|all, next| format!("{};\n{next}", all.trim_end()))
+            .ok_or_else(|| no_function(&name))?;
         let text =
             object_ids::with_names(state, &text, &object_ids::name_outside_public, &object_ids::name_outside_public);
         return shown(&name, text.trim_end());
@@ -49,15 +64,19 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState, session: &
     let name = object_name(obj_name)?;
     let text = if let Some(table) = state.table(&name).filter(|table| table.is_materialized_view()) {
         let comments = state.comments(table).map(|comments| commented("MATERIALIZED VIEW", &name, comments));
-        materialized_definition(table)? + &comments.unwrap_or_default()
+        let view = as_view(&state.effective_spec(table)?)?;
+        let sql = Place::Query(&Names::View(&view)).printed(session, &view.sql).await;
+        materialized_definition(&Box::pin(printable(session, table)).await?, &sql)? + &comments.unwrap_or_default()
     } else if *obj_type == ShowCreateObject::View || state.view(&name).is_some() {
         let view = state.existing_view(&name)?;
-        view_definition(view) + &commented("VIEW", &name, &view.comments)
+        let sql = Place::Query(&Names::View(view)).printed(session, &view.sql).await;
+        view_definition(view, &sql) + &commented("VIEW", &name, &view.comments)
     } else {
         let table = existing(state, &name)?;
         let comments = state.comments(&table).map(|comments| commented("TABLE", &name, comments));
         // `local` would turn off the journal that the table has.
         let is_local = table.durability() == Durability::Local && !state.journals_async(&table);
+        let table = Box::pin(printable(session, &table)).await?;
         definition(state, &table, is_local && (state.snapshots.location.is_some() || table.replicas() > 1))?
             + &comments.unwrap_or_default()
     };
@@ -70,7 +89,7 @@ fn shown(name: &dyn Display, text: &str) -> Result<DfStatement> {
     of_query(query.map_err(|e| Error::unsupported(format!("{name} cannot be shown: {}", e.message)))?)
 }
 
-fn view_definition(view: &View) -> String {
+fn view_definition(view: &View, sql: &str) -> String {
     let mut text = String::new();
     for (table, schema) in view.bindings.iter().filter(|(_, schema)| !is_temporary_schema(schema)) {
         if let Some(Signature { name, .. }) = bound_function(table, schema) {
@@ -86,10 +105,10 @@ fn view_definition(view: &View) -> String {
         text += &format!("-- {0} is {1}.{0}\n", identifier(table), identifier(schema));
     }
     let columns: Vec<String> = view.columns.0.fields().iter().map(|field| field.name().clone()).collect();
-    format!("{text}{} ({}) AS\n{}", create("VIEW", &view.name), identifiers(&columns), view.sql)
+    format!("{text}{} ({}) AS\n{sql}", create("VIEW", &view.name), identifiers(&columns))
 }
 
-fn materialized_definition(table: &Table) -> Result<String> {
+fn materialized_definition(table: &Table, sql: &str) -> Result<String> {
     let (query, constraints) = (table.query().unwrap_or_default(), table.constraints()?);
     let mut text = format!("{} ({})", create("MATERIALIZED VIEW", &table.name), identifiers(&query.columns));
     let options: Vec<String> =
@@ -97,7 +116,7 @@ fn materialized_definition(table: &Table) -> Result<String> {
     if !options.is_empty() {
         text += &format!(" WITH ({})", options.join(", "));
     }
-    text += &format!(" AS\n{}", query.sql);
+    text += &format!(" AS\n{sql}");
     for (name, form) in &constraints.index_forms() {
         let kind = if constraints.named.contains_key(name) { "UNIQUE INDEX" } else { "INDEX" };
         text += &format!(";\nCREATE {kind} {} ON {} {}", identifier(name), qualified(&table.name), index_form(form));

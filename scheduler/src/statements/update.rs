@@ -252,7 +252,7 @@ impl StatementContext {
     ) -> Result<u64> {
         let state = self.state().await?;
         let attempt = self.attempt(&state, PlanOptions::default())?;
-        let create = &like::expanded(create.clone(), &state, self.dialect())?;
+        let create = &like::expanded(create.clone(), &state)?;
         let kept = object_name(&create.name).ok().and_then(|name| state.table(&name));
         let kept = kept.filter(|_| create.if_not_exists && !create.or_replace);
         let request =

@@ -31,6 +31,7 @@ use datafusion::{
     sql::parser::Statement as DfStatement,
 };
 
+use super::stored_sql::Place;
 use crate::context::StatementContext;
 
 /// A `CREATE VIEW`.
@@ -130,8 +131,10 @@ impl CreateView {
         }
         let announced = attempt.announced(&plan)?;
         let outputs = time_zone::stored(&announced, attempt.session());
+        let sql = Place::Query(&Names::View(&view)).storable(attempt.session(), view.sql.clone()).await?;
         let by_name = outputs.fields().iter().filter(|_| self.query.has_wildcard);
         Ok(View {
+            sql,
             columns: self.named(&outputs, &enums_of_columns(&plan))?,
             outputs: by_name.map(|field| field.name().clone()).collect(),
             ..view

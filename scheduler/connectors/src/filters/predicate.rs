@@ -34,10 +34,13 @@ impl Predicate {
     /// # Errors
     /// `Invalid`: it names an unknown column or function, or is not well typed.
     pub fn plan(session: &SessionState, sql: &str, schema: &Schema, now: DateTime<Utc>) -> Result<Self> {
+        let (stored, sql) = SqlDialect::of_stored(sql);
         let no_condition = || Error::invalid(format!("`{sql}` is not a condition on rows"));
         let schema = Arc::new(DFSchema::try_from(schema.clone())?);
         let rows = LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema: Arc::clone(&schema) });
-        let expr = passes::condition(session, SqlDialect::of(session.config()), sql, &rows)?;
+        let own = SqlDialect::of(session.config());
+        let expr =
+            passes::condition(session, if stored.is_former() { own.former() } else { own.current() }, sql, &rows)?;
         let data_type = expr.get_type(schema.as_ref())?;
         if !matches!(data_type, DataType::Boolean | DataType::Null) {
             return Err(Error::invalid(format!("`{sql}` is {}, and must be BOOLEAN", type_name(&data_type))));

@@ -135,7 +135,7 @@ fn defaults(state: &ClusterState) -> Result<ByColumn> {
     let mut all = ByColumn::new();
     for table in state.listed() {
         for (column, sql) in table.constraints()?.defaults {
-            all.insert(key(&table.name, &column), sql);
+            all.insert(key(&table.name, &column), ancho_core::dialect::SqlDialect::shown(&sql).into_owned());
         }
     }
     Ok(all)

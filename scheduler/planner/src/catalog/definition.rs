@@ -27,14 +27,14 @@ pub fn new_table(
     params: BTreeMap<String, String>,
 ) -> Result<NewTable> {
     storable::check(&schema)?;
-    let partition_spec = PartitionSpec::new(partition_by);
+    partition_by.iter().try_for_each(|sql| ancho_sql::limits::admit_partitioning(sql))?;
+    let partition_spec = PartitionSpec::over(partition_by, &schema);
     if partition_spec.auto_layout().is_some() {
         return Err(Error::invalid(format!(
             "table {name}: `{}` is an automatic layout, which cannot be declared; leave it out, or use bucket(n, column)",
             partition_spec.expressions[0]
         )));
     }
-    partition_spec.expressions.iter().try_for_each(|sql| ancho_sql::limits::admit_partitioning(sql))?;
     let partitioner = Partitioner::try_new(Arc::clone(&schema), &partition_spec)?;
     let keys = partitioner.enumerated_keys().unwrap_or_default();
     let table = NewTable {

@@ -133,6 +133,14 @@ pub fn locate(session: &SessionState, function: &Function, error: Error) -> Erro
     }
 }
 
+/// A plan that computes the result of a function, for arguments that are NULL.
+///
+/// # Errors
+/// Its body is wrong.
+pub fn bound(session: &SessionState, function: &Function) -> Result<datafusion::logical_expr::LogicalPlan> {
+    passes::bind_body(session, &function.name.table, &parsed(function, false)?)
+}
+
 fn parsed(function: &Function, is_located: bool) -> Result<SqlFunction> {
     let dialect = SqlDialect::of_stored(&function.sql).0;
     let data_type = |sql: &str| -> Result<DataType> {

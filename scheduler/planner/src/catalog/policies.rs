@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_control::state::{
     Access, ClusterState, Privilege, TableName,
-    policies::{Judged, PolicyCommand, RowCondition, RowSecurity},
+    policies::{Judged, Piece, PolicyCommand, RowCondition, RowSecurity},
 };
 use ancho_core::{
     dialect::SqlDialect,
@@ -53,7 +53,11 @@ pub struct Intent {
 /// The text of a condition, with today's names.
 #[must_use]
 pub fn text(condition: &RowCondition) -> String {
-    condition.sql(quote_ident)
+    let sql = condition.sql(quote_ident);
+    match SqlDialect::of_stored(&sql) {
+        (dialect, text) if !dialect.is_former() => text.to_owned(),
+        _ => sql,
+    }
 }
 
 /// The query in which a condition is parsed, up to the condition.
@@ -74,6 +78,9 @@ pub fn condition_of(statement: Statement) -> Result<Expr> {
 
 fn parsed(condition: &RowCondition) -> Result<(SqlDialect, Expr)> {
     let dialect = if condition.is_postgresql { SqlDialect::PostgreSql } else { SqlDialect::Ancho };
+    // Its first piece names the release, as a view's query does.
+    let is_current = matches!(condition.pieces.first(), Some(Piece::Text(first)) if *first == dialect.query(""));
+    let dialect = if is_current { dialect } else { dialect.former() };
     let sql = format!("{BEFORE_CONDITION}{})", text(condition));
     let mut expr = dialect.parse(|| condition_of(parse_unlocated(&sql, |parser| Ok(parser.parse_statement()?))?))?;
     functions::qualify(&mut expr, &condition.bindings, true);

@@ -16,7 +16,7 @@ pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
     });
     vec![
         ("table_name", texts(&all, |(table, _)| table.name.to_string())),
-        ("partition_by", texts(&all, |(_, job)| job.spec.expressions.join(", "))),
+        ("partition_by", texts(&all, |(_, job)| job.spec.shown())),
         ("automatic", flags(&all, |(_, job)| job.automatic)),
         ("phase", texts(&all, |(_, job)| job.phase.as_str())),
         ("rows_copied", numbers(&all, |(_, job)| job.rows_copied)),

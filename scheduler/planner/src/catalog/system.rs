@@ -211,7 +211,7 @@ fn tables(state: &ClusterState) -> Columns {
         ("table_schema", texts(&all, |t| &t.name.schema)),
         ("table_name", texts(&all, |t| &t.name.table)),
         ("table_id", numbers(&all, |t| t.id.0)),
-        ("partition_by", texts(&all, |t| t.partition_spec.expressions.join(", "))),
+        ("partition_by", texts(&all, |t| t.partition_spec.shown())),
         ("source", texts(&all, |t| t.dataset.as_ref().map_or(String::new(), |d| urls_in(d.from.clone())))),
         ("partitions", numbers(&all, |t| t.partitions.len() as u64)),
         ("version", numbers(&all, |t| t.version)),

@@ -150,7 +150,7 @@ impl PlannedViews {
         self.plan_for_policies(session, &mut statement).await?;
         let plan = with_columns(files::plan_tagged(session, statement, &tag, false).await?, view)?;
         let (operators, schema) = (check_size(&plan)?, Arc::clone(plan.schema().inner()));
-        let table = ViewTable { view: Arc::clone(view), schema, plan: Some(plan), operators };
+        let table = ViewTable { schema, plan: Some(plan), operators, ..ViewTable::described(view) };
         self.planned.lock().insert(view.name.clone(), Arc::new(table));
         Ok(())
     }
@@ -318,6 +318,7 @@ fn within(value: usize, limit: usize, what: &str) -> Result<()> {
 #[derive(Debug)]
 pub(super) struct ViewTable {
     view: Arc<View>,
+    definition: String,
     schema: SchemaRef,
     plan: Option<LogicalPlan>,
     operators: usize,
@@ -325,7 +326,8 @@ pub(super) struct ViewTable {
 
 impl ViewTable {
     pub(super) fn described(view: &Arc<View>) -> Self {
-        Self { view: Arc::clone(view), schema: Arc::clone(&view.columns.0), plan: None, operators: 0 }
+        let definition = SqlDialect::shown(&view.sql).into_owned();
+        Self { view: Arc::clone(view), definition, schema: Arc::clone(&view.columns.0), plan: None, operators: 0 }
     }
 }
 
@@ -340,7 +342,7 @@ impl TableProvider for ViewTable {
     }
 
     fn get_table_definition(&self) -> Option<&str> {
-        Some(&self.view.sql)
+        Some(&self.definition)
     }
 
     fn get_logical_plan(&self) -> Option<Cow<'_, LogicalPlan>> {

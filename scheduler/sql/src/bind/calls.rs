@@ -229,7 +229,9 @@ impl Binder<'_> {
         }
         self.naming.is_as_written = true;
         let values = self.exprs(arguments, scope)?;
-        let outer = (replace(&mut self.dialect, function.dialect), replace(&mut self.numbers, Numbers::Exact));
+        // The arguments are converted as in the caller's release.
+        let own = if self.dialect.is_former() { function.dialect.former() } else { function.dialect.current() };
+        let outer = (replace(&mut self.dialect, own), replace(&mut self.numbers, Numbers::Exact));
         self.calls_deep += 1;
         let bound = self.function_body(name, function, values, written, scope);
         self.calls_deep -= 1;
@@ -257,6 +259,7 @@ impl Binder<'_> {
             shaping.extend(has(&value, shapes_rows).then(|| value.clone().is_null()));
             locals.extend(parameter_names(name.table(), own, at).map(|known| (known, value.clone())));
         }
+        self.dialect = function.dialect;
         let session = self.session;
         let is_over_rows = |part: &ast::Expr| {
             matches!(part, ast::Expr::Function(call) if call.over.is_some()

@@ -71,7 +71,7 @@ pub use self::{
     parameters::{has_parameter_in_values, with_parameter_types},
     protected::{Protected, RowRule, Rules, is_barrier, unchecked},
     scope::reference_of,
-    sought::{Sought, locate_in_body, locate_in_row},
+    sought::{Sought, bind_body, locate_in_body, locate_in_row},
 };
 use self::{
     error::Result,

@@ -117,16 +117,36 @@ pub fn locate_in_row(
 #[must_use]
 pub fn locate_in_body(session: &SessionState, error: Error, name: &str, function: &SqlFunction) -> Error {
     let mut binder = Binder { dialect: function.dialect, calls_deep: 1, ..Binder::new(session) };
-    let (schema, mut locals) = (DFSchema::empty(), Vec::new());
+    let schema = DFSchema::empty();
     let scope = Scope::new(&[], &schema, None);
-    for (at, (own, data_type)) in function.parameters.iter().enumerate() {
-        let Ok(value) = binder.cast_for_function(lit(ScalarValue::Null), data_type, &scope) else { return error };
-        locals.extend(parameter_names(name, own, at).map(|known| (known, value.clone())));
-    }
+    let Ok(locals) = binder.null_arguments(name, function, &scope) else { return error };
     binder.locate(error, &function.body, &Scope { locals: &locals, ..scope })
 }
 
+/// A plan that computes the result of the function `name`, for arguments that are NULL.
+///
+/// # Errors
+/// The body is wrong.
+pub fn bind_body(session: &SessionState, name: &str, function: &SqlFunction) -> error::Result<LogicalPlan> {
+    let mut binder = Binder { dialect: function.dialect, calls_deep: 1, ..Binder::new(session) };
+    let schema = DFSchema::empty();
+    let scope = Scope::new(&[], &schema, None);
+    let locals = binder.null_arguments(name, function, &scope)?;
+    let value = binder.expr(&function.body, &Scope { locals: &locals, ..scope })?;
+    let result = binder.cast_for_function(value, &function.returns, &scope)?;
+    Ok(LogicalPlanBuilder::empty(true).project([result.alias(name)])?.build()?)
+}
+
 impl Binder<'_> {
+    fn null_arguments(&mut self, name: &str, function: &SqlFunction, scope: &Scope<'_>) -> Result<Vec<(String, Expr)>> {
+        let mut locals = Vec::new();
+        for (at, (own, data_type)) in function.parameters.iter().enumerate() {
+            let value = self.cast_for_function(lit(ScalarValue::Null), data_type, scope)?;
+            locals.extend(parameter_names(name, own, at).map(|known| (known, value.clone())));
+        }
+        Ok(locals)
+    }
+
     /// The error at the part of an expression that fails alike, or else at its start.
     fn locate(mut self, error: Error, written: &ast::Expr, scope: &Scope<'_>) -> Error {
         self.sought = Sought::of(&error, None).map(Arc::new);

@@ -14,6 +14,7 @@ use super::Applier;
 use crate::{
     datasets::{self, column_types, comparisons, local_writes, queries},
     snapshot,
+    statements::stored_sql::may_name_release,
 };
 
 impl Applier<'_> {
@@ -29,7 +30,10 @@ impl Applier<'_> {
         })?;
         let mut warnings = std::mem::take(&mut spec.warnings);
         Box::pin(self.engine.check_spec(&spec)).await?;
-        Box::pin(queries::applying::resolve(&*self.engine.node().linearizable().await?, &mut spec.datasets)).await?;
+        let state = self.engine.node().linearizable().await?;
+        spec.datasets.iter_mut().try_for_each(|dataset| settle_sql(&state, dataset))?;
+        Box::pin(queries::applying::resolve(&state, &mut spec.datasets)).await?;
+        drop(state);
         let caches = match spec.results_cache {
             Some(options) => Box::pin(self.set_results_cache(options)).await?,
             None => None,
@@ -97,6 +101,15 @@ impl Applier<'_> {
         }
         Ok(None)
     }
+}
+
+/// SQL that the dataset or view of this name has already keeps its meaning.
+fn settle_sql(state: &ClusterState, spec: &mut DatasetSpec) -> Result<()> {
+    let name = TableName::of_dataset(&spec.name);
+    let former = state.table(&name).and_then(|table| table.dataset.as_ref()?.spec().ok());
+    let mut kept = former.map(|former| former.stored_sql()).unwrap_or_default();
+    kept.extend(state.view(&name).map(|view| view.sql.clone()));
+    spec.settle_sql(&kept, may_name_release(state))
 }
 
 /// Records that the header of CSV files is detected, unless the spec states it. A dataset that takes the first line of

@@ -102,7 +102,9 @@ pub(crate) async fn override_sql(engine: &StatementContext, name: &str, sql: Str
             sql.len()
         )));
     }
-    let patched = spec.with_refresh_sql(&sql)?;
+    let mut patched = spec.with_refresh_sql(&sql)?;
+    patched.settle_sql(&spec.stored_sql(), crate::statements::stored_sql::may_name_release(&state))?;
+    let sql = patched.refresh_sql().unwrap_or_default().to_owned();
     let table = state.table(&TableName::of_dataset(name));
     if spec.appends() && table.is_some_and(|table| !was_never_loaded(table) && reselects(&state, table, &patched, None))
     {

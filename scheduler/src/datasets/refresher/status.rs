@@ -79,7 +79,7 @@ pub(crate) fn fields(engine: &StatementContext, state: &ClusterState) -> BTreeMa
             "lag_ms": freshness.lag_ms,
             "commits_apart": stream.is_some_and(|stream| stream.commits_apart),
             "source_log_bytes": dataset.table.and_then(|table| state.source_log_bytes(table.id)),
-            "refresh_sql_override": state.refresh_sql_override(dataset.name),
+            "refresh_sql_override": state.refresh_sql_override(dataset.name).map(ancho_core::dialect::SqlDialect::shown),
         });
         (dataset.name.to_owned(), fields)
     });

@@ -1,5 +1,5 @@
 //! Takes defaults and constraints out of a statement, and checks them against the table.
-use std::{borrow::Cow, mem, ops::ControlFlow};
+use std::{borrow::Cow, mem, ops::ControlFlow, sync::Arc};
 
 use ancho_control::state::{
     Constraint, ConstraintKind, Constraints, GeneratedColumn, Generation, Identity, MAX_NAME_BYTES, NewTable, Table,
@@ -14,7 +14,7 @@ use ancho_core::{
     walk::{walk_expressions, walk_expressions_mut},
 };
 use ancho_planner::{catalog::session_functions, distribute::topology::Topology};
-use ancho_sql::passes::locate_in_row;
+use ancho_sql::passes::{in_dialect, locate_in_row};
 use arrow::{
     array::{ArrayRef, RecordBatch},
     datatypes::{DataType, Field, FieldRef, Schema, SchemaRef},
@@ -36,7 +36,7 @@ use super::{
     text::{each_column, to_sql},
 };
 use crate::{
-    statements::{alter::is_immediate, show_create::identifier},
+    statements::{alter::is_immediate, show_create::identifier, stored_sql::Place},
     write::{
         computed_keys::ComputedKeys,
         expressions::{CLOCKS, Evaluator, nullable, of_one_row},
@@ -292,13 +292,15 @@ pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value
         Some(instant) => stored(session, &instant),
         None => Ok(sql),
     };
-    verified.and_then(fixed).map_err(|mut error| {
+    let sql = verified.and_then(fixed).map_err(|mut error| {
         if error.has_condition(Condition::UnknownColumn) {
             error.reword("it cannot refer to a column; write a string in single quotes");
         }
         let error = error.context(&format!("DEFAULT of column {}", column.name()));
         locate_in_row(session, error, value, "", &Schema::empty())
-    })
+    })?;
+    let row = Schema::new(vec![Arc::clone(column)]);
+    Place::Value(&row, column).storable(session, sql).await
 }
 
 /// A literal for a `TIMESTAMPTZ` with its offset, so that it does not depend on the time zone of each writer.
@@ -335,12 +337,11 @@ fn of_column_type<'a>(column: &Field, value: &'a SqlExpr) -> Result<Cow<'a, SqlE
     }
 }
 
-/// The text that keeps the meaning which an expression has in the session's dialect.
+/// The text that keeps the meaning which an expression has in the session's dialect, or in the one that it names.
 fn stored(session: &SessionState, expr: &SqlExpr) -> Result<String> {
-    let expr = &ancho_planner::catalog::object_ids::with_ids(session, expr)?;
-    let (sql, dialect) = (to_sql(expr), SqlDialect::of(session.config()));
-    let names_dialect = |part: &SqlExpr| matches!(part, SqlExpr::Function(call) if call.name.to_string().eq_ignore_ascii_case(SqlDialect::FUNCTION));
-    Ok(if dialect.is_postgresql() && !names_dialect(expr) { dialect.expression(&sql) } else { sql })
+    let (own, expr) = (SqlDialect::of(session.config()), ancho_planner::catalog::object_ids::with_ids(session, expr)?);
+    let (dialect, expr) = in_dialect(&expr, own).unwrap_or((own, expr));
+    Ok(dialect.stored_expression(&to_sql(&expr)))
 }
 
 /// A stored expression runs for every writer, so it reads no table and has no parameter.
@@ -412,6 +413,7 @@ pub(crate) async fn generated_column(
     }
     let none = RecordBatch::new_empty(nullable(table.schema.fields()));
     Evaluator::new(session, planned).and_then(|values| values.evaluate(&none)).map_err(named)?;
+    let sql = Place::Value(table.schema, table.schema.field(index)).storable(session, sql).await.map_err(named)?;
     Ok(GeneratedColumn { sql, columns })
 }
 
@@ -428,7 +430,7 @@ async fn computed(session: &SessionState, table: Shape<'_>, keys: &[SqlExpr]) ->
         if reads_clock(&planned) {
             return Err(Error::invalid("the current time is not allowed in a unique index"));
         }
-        texts.push(sql);
+        texts.push(Place::Row(table.schema).storable(session, sql).await?);
         columns.extend(read);
     }
     columns.sort();
@@ -451,6 +453,7 @@ async fn check(session: &SessionState, table: Shape<'_>, condition: &SqlExpr) ->
     if let Some(other) = values.iter().map(|array| array.data_type()).find(|found| **found != DataType::Boolean) {
         return Err(Error::invalid(format!("the condition must be Boolean, not {other}")).with(Condition::TypeMismatch));
     }
+    let sql = Place::Row(table.schema).storable(session, sql).await?;
     Ok(Constraint { columns, check: Some(sql), validated: false })
 }
 

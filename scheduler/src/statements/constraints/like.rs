@@ -60,7 +60,7 @@ pub(crate) fn elements(table: &Table, included: &[&str]) -> Result<Vec<String>> 
 }
 
 /// The statement with what its `LIKE` clause stands for. `CREATE TABLE c LIKE u` includes everything.
-pub(crate) fn expanded(mut create: CreateTable, state: &ClusterState, dialect: SqlDialect) -> Result<CreateTable> {
+pub(crate) fn expanded(mut create: CreateTable, state: &ClusterState) -> Result<CreateTable> {
     let Some(CreateTableLikeKind::Plain(like) | CreateTableLikeKind::Parenthesized(like)) = create.like.take() else {
         return Ok(create);
     };
@@ -73,7 +73,7 @@ pub(crate) fn expanded(mut create: CreateTable, state: &ClusterState, dialect: S
         _ => ALL.join(" "),
     };
     let included: Vec<&str> = listed.split(' ').collect();
-    let mut copied = definition(&*existing(state, &object_name(&like.name)?)?, &included, dialect)?;
+    let mut copied = definition(&*existing(state, &object_name(&like.name)?)?, &included)?;
     let after = create.columns.split_off(marker.unwrap_or(0));
     create.columns.append(&mut copied.columns);
     create.columns.extend(after);
@@ -90,6 +90,12 @@ pub(crate) fn expanded(mut create: CreateTable, state: &ClusterState, dialect: S
     Ok(create)
 }
 
+/// A stored expression that names its dialect and release.
+fn explicit(stored: &str) -> String {
+    let (dialect, text) = SqlDialect::of_stored(stored);
+    dialect.expression(text)
+}
+
 /// Keeps the session's dialect from applying to the copied expressions.
 fn keep_meanings(create: &mut CreateTable) -> Result<()> {
     let options = create.columns.iter_mut().flat_map(|column| &mut column.options);
@@ -102,15 +108,12 @@ fn keep_meanings(create: &mut CreateTable) -> Result<()> {
         _ => None,
     });
     for expr in values.chain(conditions) {
-        let sql = super::text::to_sql(expr);
-        if !sql.starts_with(SqlDialect::FUNCTION) {
-            *expr = super::text::parse(&super::text::isolated(&sql))?;
-        }
+        *expr = super::text::parse(&explicit(&super::text::to_sql(expr)))?;
     }
     Ok(())
 }
 
-fn definition(table: &Table, included: &[&str], dialect: SqlDialect) -> Result<CreateTable> {
+fn definition(table: &Table, included: &[&str]) -> Result<CreateTable> {
     let constraints = table.constraints()?;
     if let Some((name, _)) =
         constraints.unique().find(|(_, own)| own.kind() != ConstraintKind::Unique && included.contains(&KEYS))
@@ -125,14 +128,12 @@ fn definition(table: &Table, included: &[&str], dialect: SqlDialect) -> Result<C
         sql += &format!(" WITH ({INDEXES} = {})", literal(&index_list(&indexes)));
     }
     if included.contains(&STORAGE) && !table.partition_spec.declared().is_empty() {
-        sql += &format!(" PARTITION BY ({})", table.partition_spec.expressions.join(", "));
+        sql += &format!(" PARTITION BY ({})", table.partition_spec.printed(&table.schema.0).join(", "));
     }
     if let DfStatement::Statement(parsed) = parse_unlocated(&sql, |parser| Ok(parser.parse_statement()?))?
         && let Sql::CreateTable(mut create) = *parsed
     {
-        if dialect.is_postgresql() {
-            keep_meanings(&mut create)?;
-        }
+        keep_meanings(&mut create)?;
         return Ok(create);
     }
     Err(Error::internal(format!("the definition of table {} cannot be read", table.name)))

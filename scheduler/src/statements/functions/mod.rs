@@ -200,7 +200,9 @@ async fn creation(
             return Err(places.of_body(error, &function.sql).context(&format!("function {}", function.name)));
         }
     }
-    Ok(change)
+    let attempt = engine.announcing(&after)?;
+    let sql = super::stored_sql::Place::Body(&function).storable(attempt.session(), function.sql.clone()).await?;
+    Ok(FunctionChange::Create { function: Box::new(Function { sql, ..function }), or_replace })
 }
 
 /// A query with one column of each type.

@@ -279,7 +279,7 @@ mod tests {
         let FunctionStatement::Create { function, .. } = parsed(sql).unwrap() else { panic!("not a definition") };
         let each = function.parameters.iter().map(|own| (own.name.as_deref(), own.data_type.sql.as_str()));
         assert_eq!(Vec::from_iter(each), [(Some("date"), "DATE"), (None, "DOUBLE PRECISION"), (Some("A"), "INT[]")]);
-        assert_eq!((function.sql.as_str(), function.is_strict), ("SELECT - -$2", true));
+        assert_eq!((&*SqlDialect::shown(&function.sql), function.is_strict), ("SELECT - -$2", true));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use ancho_control::state::{
     policies::{MAX_CONDITION_BYTES, Piece, RowCondition},
 };
 use ancho_core::{
-    dialect::folded,
+    dialect::{SqlDialect, folded},
     error::{Condition, Error, Result},
     limits::too_large,
     sql_text::quoted_identifier,
@@ -31,7 +31,7 @@ use datafusion::logical_expr::sqlparser::{
 };
 use futures::FutureExt;
 
-use crate::context::StatementContext;
+use crate::{context::StatementContext, statements::stored_sql::Place};
 
 /// The condition of a policy of `table`, and the settings that it reads.
 pub(super) async fn checked(
@@ -44,9 +44,9 @@ pub(super) async fn checked(
         return Err(too_large(format!("the condition of a policy can have {MAX_CONDITION_BYTES} bytes")));
     }
     let dialect = engine.dialect();
-    let condition = dialect.parse(|| stored(engine, state, table, sql)).map_err(|error| error.at_position(None))?;
+    let mut condition = dialect.parse(|| stored(engine, state, table, sql)).map_err(|error| error.at_position(None))?;
     let [schema, name] = [table.schema.as_str(), table.table.as_str()].map(quoted_identifier);
-    let query = dialect.view(format!("SELECT 1 FROM {schema}.{name} WHERE ({})", text(&condition)));
+    let query = dialect.view(&format!("SELECT 1 FROM {schema}.{name} WHERE ({})", text(&condition)));
     let attempt = engine.bypassing_policies().announcing(state)?;
     let planned = attempt.logical(ViewQuery::parse(&query, &Names::Public)?.statement, None).boxed().await;
     // It is planned with all tables, also those that the user does not see.
@@ -57,6 +57,9 @@ pub(super) async fn checked(
     // Not folded: a setting that it reads need not be set now.
     let (session, settings) = (attempt.session(), settings_read(&plan));
     session.analyzer().execute_and_check(plan, session.config_options(), |_, _| {})?;
+    if !SqlDialect::of_stored(&Place::Query(&Names::Public).storable(session, query).await?).0.is_former() {
+        condition.pieces.insert(0, Piece::Text(dialect.query("")));
+    }
     Ok((condition, settings))
 }
 
