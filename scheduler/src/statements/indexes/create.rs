@@ -2,7 +2,7 @@
 use std::ops::ControlFlow;
 
 use ancho_control::state::{
-    ClusterState, Command, ConstraintChange, Table, TableName, adjusted,
+    ClusterState, ConstraintChange, Table, TableName,
     details::{BTREE, Expression, IndexForm, Key, METHODS},
     lookup::existing,
 };
@@ -11,7 +11,6 @@ use ancho_core::{
     error::{Condition, Error, Result},
     ignored::note,
     sql_text::quoted_identifier,
-    table_options::{INDEXES, TableOptions, check_table_option, index_list},
     walk::walk_expressions_mut,
 };
 use ancho_frontend::caller::Caller;
@@ -146,21 +145,7 @@ impl CreateIndex {
             }
             return edit(engine, &self.table, caller, &|_, _, change| self.describe(change, name)).await;
         }
-        // Only an index with a name is in the catalog, can be deferred to a commit, and is kept by refreshes.
-        let needs_name = engine.transaction().is_some()
-            || table.is_materialized_view()
-            || (is_postgresql && table.dataset.is_none());
-        if self.name.is_some() || needs_name || !self.form.is_plain() {
-            return self.store(engine, caller, name).await;
-        }
-        let columns = &columns;
-        let added = engine.write_attempts(|state, _| async move {
-            match unnamed_index(&*existing(&state, &self.table)?, columns)? {
-                Some(command) => Ok(engine.define(command, caller).await?),
-                None => Ok(0),
-            }
-        });
-        added.await
+        self.store(engine, caller, name).await
     }
 
     /// Adds a unique index with an expression or a condition, as steps of the transaction.
@@ -356,23 +341,4 @@ fn only_skips_nulls(condition: &Expr, keys: &[String]) -> bool {
         Expr::IsNotNull(value) => matches!(unnested(value), Expr::Identifier(name) if keys.contains(&folded(name))),
         _ => false,
     }
-}
-
-/// Adds columns to the option `indexes`.
-fn unnamed_index(table: &Table, columns: &[String]) -> Result<Option<Command>> {
-    if table.dataset.is_some() {
-        let text = format!("the indexes of table {} are those of its spec; apply that", table.name);
-        return Err(Error::unsupported(text));
-    }
-    let mut indexes = TableOptions::parse(&table.params).indexes;
-    if indexes.iter().any(|known| known == columns) {
-        let text = format!("table {} has an index over ({}) already", table.name, columns.join(", "));
-        return Err(Error::already_exists(text));
-    }
-    indexes.push(columns.to_vec());
-    let mut params = table.params.clone();
-    let list = index_list(&indexes);
-    check_table_option(INDEXES, &list).map_err(Error::invalid)?;
-    params.insert(INDEXES.to_owned(), list);
-    adjusted(table, params, None)
 }
