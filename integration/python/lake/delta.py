@@ -51,6 +51,11 @@ def append(root: Path) -> None:
     read_back(root, "log")
 
 
+def append_late(root: Path) -> None:
+    write_deltalake(root / "log", events(-2, 0), mode="append")
+    read_back(root, "log")
+
+
 def read_back(root: Path, name: str) -> None:
     rows = QueryBuilder().register("t", DeltaTable(root / name)).execute("SELECT * FROM t")
     expect(root, name, pa.RecordBatchReader.from_stream(rows).read_all())

@@ -1,6 +1,6 @@
-//! `refresh_mode: append`: what is new in a source. From the newest stored time on, less the overlap, or from the oldest
-//! row of a new file, its rows are read again;
-//! those that are stored just so are left out, and in a table with a key all that are older than the stored row of theirs.
+//! `refresh_mode: append`: what is new in a source. Its rows are read again from the newest stored time on, less the overlap,
+//! or from the oldest row of a new file. Those that are stored just so are left out, and in a table with a key all that are
+//! older than the stored row of theirs.
 //! Of several rows with one key and time the last in the source counts, by file name and then by position in the file.
 use std::{sync::Arc, time::Duration};
 
@@ -14,6 +14,7 @@ use ancho_core::{
     convert::type_name,
     duration,
     error::{Error, Result},
+    source::remote::RemoteKind,
     spec::{DatasetSpec, TimeFormat},
     storable::is_time_type,
     table_options::TIME_COLUMN,
@@ -70,7 +71,7 @@ pub(super) async fn check(
             return wrong("is a number, which has no refresh_append_overlap");
         }
         (_, Some(_)) => return Ok(()),
-        _ if spec.source.remote_table().is_none() || source.sequence().is_some() => return Ok(()),
+        _ if has_files(spec) => return Ok(()),
         (DataType::Date32 | DataType::Date64, None) => "of days before the latest stored one",
         (_, None) => "that are older than the newest stored one",
     };
@@ -153,6 +154,12 @@ pub(super) async fn new_rows(
     ))
 }
 
+/// Whether the source's rows are in files. A database or a query does not tell which rows it has gained.
+fn has_files(spec: &DatasetSpec) -> bool {
+    let lakes = [RemoteKind::Databricks, RemoteKind::DeltaLake, RemoteKind::Iceberg];
+    spec.source.remote_table().is_none_or(|remote| lakes.contains(&remote.kind))
+}
+
 fn time_of(spec: &DatasetSpec, table: &Table) -> Result<TimeColumn> {
     let column = spec.time_column.as_deref().unwrap_or_default();
     TimeColumn::of(&table.schema.0, TIME_COLUMN, column, spec.refresh().time_format)
@@ -179,7 +186,8 @@ pub(super) async fn start(
     // Where it is known what was added, the window reaches back to the oldest such row.
     let added = match spec.source.remote_table() {
         None => modified_after(&source.files, read.unwrap_or(i64::MIN)),
-        Some(_) if source.sequence().is_none() => return Ok(Some(since)),
+        Some(_) if !has_files(spec) => return Ok(Some(since)),
+        Some(_) if source.sequence().is_none() => Arc::clone(&source.files),
         Some(from) => {
             let Some(added) = read.zip(source.remote.as_ref()).and_then(|(read, now)| now.added_after(read)) else {
                 tracing::warn!(

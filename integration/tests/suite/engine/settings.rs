@@ -22,7 +22,7 @@ fn table_options_reach_the_engine_or_are_refused() {
 fn spec(from: &str, params: &str) -> String {
     format!(
         "datasets:\n  - from: {from}\n    name: d\n    time_column: at\n    params: {{file_format: csv}}\n    acceleration:\n      \
-         enabled: true\n      primary_key: k\n      params: {{{params}}}\n"
+         enabled: true\n      write_mode: acceleration\n      primary_key: k\n      params: {{{params}}}\n"
     )
 }
 

@@ -1,5 +1,8 @@
 //! Datasets that grow with their source, and what is done when that changes its columns.
-use std::fs;
+use std::{
+    fs,
+    time::{Duration, SystemTime},
+};
 
 use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::ensure;
@@ -27,7 +30,7 @@ fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
         }
         ensure!(integer(&client, "SELECT max(version) FROM system.tables").await? == 1, "nothing is written again");
 
-        // Of the latest day; late; older than what is stored of its key; too late; newer.
+        // Of the latest day; late; older than what is stored of its key; older than the overlap; newer.
         file(
             "b.csv",
             &[row(3, 20, 100), row(4, 19, 1_000), row(2, 19, 10_000), row(5, 11, 100_000), row(1, 21, 2)].concat(),
@@ -36,8 +39,8 @@ fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
         for spec in [&plain, &keyed, &plain, &keyed] {
             apply(&client, spec, "appended").await?;
         }
-        ensure!(integer(&client, "SELECT sum(v) FROM plain").await? == 113);
-        ensure!(integer(&client, "SELECT sum(v) FROM keyed").await? == 1_112);
+        ensure!(integer(&client, "SELECT sum(v) FROM plain").await? == 111_113);
+        ensure!(integer(&client, "SELECT sum(v) FROM keyed").await? == 101_112);
 
         // As new as the stored row of its key, and later to arrive.
         file("c.csv", &row(1, 21, 3))?;
@@ -53,7 +56,7 @@ fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
         ensure!(client.try_apply(&plain.0).await?[0].detail.as_ref().is_some_and(|why| why.contains("file_create")));
         apply(&client, &spec("name: plain, time_column: day, on_schema_change: block", "mode: file_update"), "blocked")
             .await?;
-        ensure!(integer(&client, "SELECT sum(v) FROM plain").await? == 113);
+        ensure!(integer(&client, "SELECT sum(v) FROM plain").await? == 111_113);
         apply(
             &client,
             &spec("name: plain, time_column: day", "mode: file_create, write_mode: acceleration"),
@@ -96,6 +99,37 @@ fn an_append_takes_corrections_of_equal_time_and_real_repeats() {
             apply(&client, &plain, "appended").await?;
             ensure!(integer(&client, "SELECT count(*) FROM plain WHERE v = 2").await? == 3);
             ensure!(integer(&client, "SELECT count(*) FROM plain").await? == 7);
+        }
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn an_append_takes_all_rows_of_a_new_file_whatever_their_times_and_its_own() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let (client, dir) = (cluster.client()?, tempfile::tempdir()?);
+        let file = |name: &str, rows: &str, seconds: u64| {
+            let path = dir.path().join(name);
+            fs::write(&path, format!("at,v\n{rows}"))?;
+            fs::File::open(path)?.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
+        };
+        let spec = SpecText::of_csv(dir.path(), "name: t, time_column: at", "refresh_mode: append");
+        file("a.csv", "2026-01-01T10:00:00,1\n", 5000)?;
+        apply(&client, &spec, "created").await?;
+        for (what, name, rows, seconds, sum) in [
+            ("a late row", "b.csv", "2026-01-01T09:59:00,10\n", 6000, 11),
+            ("the same row in another file", "c.csv", "2026-01-01T09:59:00,10\n", 7000, 21),
+            ("a file as old as the newest", "d.csv", "2026-01-01T09:00:00,100\n", 7000, 121),
+            ("an old file that is moved in", "e.csv", "2020-01-01T00:00:00,1000\n", 1000, 1121),
+            ("a file that grows", "a.csv", "2026-01-01T10:00:00,1\n2019-01-01T00:00:00,10000\n", 8000, 11_121),
+        ] {
+            file(name, rows, seconds)?;
+            for _ in 0..2 {
+                apply(&client, &spec, "appended").await?;
+                ensure!(integer(&client, "SELECT sum(v) FROM t").await? == sum, "{what}");
+            }
         }
         cluster.stop().await
     });

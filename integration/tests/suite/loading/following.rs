@@ -18,7 +18,7 @@ fn changes_are_applied_once_by_key_in_the_order_of_their_positions() {
         let spec = SpecText::of_csv(
             dir.path(),
             "name: d",
-            "refresh_mode: changes, primary_key: k, partition_by: ['bucket(2, k)']",
+            "refresh_mode: changes, primary_key: k, partition_by: ['bucket(2, k)'], write_mode: acceleration",
         );
         let shows = async |expected: &str| {
             let found = first_column(&client.query("SELECT concat(k, '=', \"V\") FROM d ORDER BY k").await?)?.join(" ");

@@ -20,7 +20,12 @@ fn rows_are_changed_and_moved_without_a_file_and_loaded_again_after_a_restart() 
             ("name: whole", "indexes: {k: enabled}"),
         ];
         for (dataset, more) in datasets {
-            apply(&client, &SpecText::of_csv(dir.path(), dataset, &format!("mode: memory, {more}")), "created").await?;
+            apply(
+                &client,
+                &SpecText::of_csv(dir.path(), dataset, &format!("mode: memory, write_mode: acceleration, {more}")),
+                "created",
+            )
+            .await?;
         }
         let sum = async |table: &str| integer(&client, &format!("SELECT CAST(sum(v) AS BIGINT) FROM {table}")).await;
         for sql in [

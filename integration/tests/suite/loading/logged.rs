@@ -19,12 +19,21 @@ fn a_load_says_which_row_of_a_key_it_keeps_and_that_late_rows_are_missed() {
             ("name: b, time_column: day", "primary_key: [k, day]", Some(arrival)),
             ("name: c, time_column: day", "primary_key: k", Some("the newest by day")),
             ("name: d", "primary_key: k, refresh_mode: changes", Some("in the order of the source")),
-            ("name: e, time_column: day", "refresh_mode: append", Some("late rows of days before")),
-            ("name: f, time_column: k", "refresh_mode: append", Some("late rows that are older")),
-            ("name: g, time_column: day", "refresh_mode: append, refresh_append_overlap: 24h", None),
+            ("name: e, time_column: day, from: 'localpod:a'", "refresh_mode: append", Some("late rows of days before")),
+            ("name: f, time_column: k, from: 'localpod:a'", "refresh_mode: append", Some("late rows that are older")),
+            (
+                "name: g, time_column: day, from: 'localpod:a'",
+                "refresh_mode: append, refresh_append_overlap: 24h",
+                None,
+            ),
+            ("name: h, time_column: day", "refresh_mode: append", None),
         ] {
             let before = cluster.log("scheduler-1")?.len();
-            apply(&client, &SpecText::of_csv(dir.path(), dataset, acceleration), "created").await?;
+            let spec = match dataset.contains("from:") {
+                true => SpecText(format!("datasets: [{{{dataset}, acceleration: {{{acceleration}}}}}]")),
+                false => SpecText::of_csv(dir.path(), dataset, acceleration),
+            };
+            apply(&client, &spec, "created").await?;
             let log = cluster.log("scheduler-1")?.split_off(before);
             let silent = !log.contains("late rows") && !log.contains("of one key");
             ensure!(expected.map_or(silent, |words| log.contains(words)), "{dataset}: {log}");

@@ -14,7 +14,8 @@ fn expired_rows_go_after_a_load_and_at_the_interval() {
         let (client, dir) = (cluster.client()?, tempfile::tempdir()?);
         let rows = "v,day,at\n1,2001-01-01,2001-01-01T00:00:00\n10,2201-01-01,2201-01-01T00:00:00\n100,,\n";
         std::fs::write(dir.path().join("a.csv"), rows)?;
-        let policy = "retention_period: 2d, retention_check_enabled: true, retention_check_interval: 1s";
+        let policy = "retention_period: 2d, retention_check_enabled: true, retention_check_interval: 1s, \
+                      write_mode: acceleration";
         fails(&client, &SpecText::of_csv(dir.path(), "name: n, time_column: v", policy), "a timestamp or a date")
             .await?;
         apply(&client, &SpecText::of_csv(dir.path(), "name: kept", "mode: file"), "created").await?;

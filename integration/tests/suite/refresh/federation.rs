@@ -32,9 +32,16 @@ fn queries_read_files_without_acceleration_and_on_zero_results() {
         let file = dir.path().join("a.csv");
         fs::write(&file, ROWS)?;
         client.apply(&csv_dataset("direct", &file, "acceleration: {enabled: false}")).await?;
-        client.apply(&csv_dataset("recent", &file, "time_column: day, acceleration: {retention_period: 2d}")).await?;
+        client
+            .apply(&csv_dataset(
+                "recent",
+                &file,
+                "time_column: day, acceleration: {retention_period: 2d, write_mode: acceleration}",
+            ))
+            .await?;
         let partial = "time_column: day, acceleration: {on_zero_results: use_source, partition_by: ['bucket(4, id)'], \
                        refresh_sql: \"SELECT * FROM part WHERE city = 'Oslo'\", retention_period: 2d, \
+                       write_mode: acceleration, \
                        retention_sql: \"DELETE FROM part WHERE city = 'gone'\"}";
         client.apply(&csv_dataset("part", &file, partial)).await?;
 

@@ -101,11 +101,14 @@ async fn only_whole_answers_are_loaded(client: &Client, server: &Server) -> anyh
     check(client, "SELECT content FROM chosen WHERE request_query = 'page=1'", &["1"]).await?;
     server.set("/p/4", &[plain("[4]")]);
     check(client, "SELECT count(*) FROM chosen", &["4"]).await?;
-    server.set("/p.csv", &[page("n\n1\n", "2")]);
-    for (params, warns) in [("", true), ("pagination: disabled", false)] {
-        let options = format!("params: {{{params}}}, acceleration: {{enabled: true}}");
-        let reply = client.action("ancho.apply", dataset("part", &format!("{}/p.csv", server.url), &options)).await?;
-        ensure!(String::from_utf8_lossy(&reply).contains("next page") == warns, "{reply:?}");
+    for (file, content) in [("/p.csv", "n\n1\n"), ("/p.jsonl", "{\"n\": 1}\n")] {
+        server.set(file, &[page(content, "2")]);
+        let from = format!("{}{file}", server.url);
+        let spec =
+            |params: &str| dataset("part", &from, &format!("params: {{{params}}}, acceleration: {{enabled: true}}"));
+        let refused = client.try_apply(&spec("")).await?.remove(0);
+        ensure!(refused.detail.as_ref().is_some_and(|why| why.contains("next page")), "{refused:?}");
+        client.apply(&spec("pagination: disabled")).await?;
         check(client, "SELECT n FROM part", &["1"]).await?;
     }
     client.apply(&dataset("one", &url, "params: {pagination: disabled}")).await?;

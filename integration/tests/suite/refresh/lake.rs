@@ -289,19 +289,21 @@ mod full {
     }
 
     #[test]
-    fn an_append_of_an_iceberg_table_takes_late_rows_without_an_overlap() {
+    fn an_append_of_a_lake_table_takes_late_rows_without_an_overlap() {
         run(async {
             let _turn = turns::shared().await?;
             let cluster = ClusterBuilder::default().executors(1).start().await?;
             let client = cluster.client()?;
-            let lake = Lake { writer: "iceberg", connector: "iceberg", dir: tempfile::tempdir()? };
-            // The late rows are older than all others. The second time they also repeat stored ones.
-            let spec = spec("log", &lake.source("log"), APPEND);
-            for (step, added) in [("create_log", 20), ("append_late", 3), ("append", 10), ("append_late", 3)] {
-                lake.write(step).await?;
-                let load = client.apply(&spec).await?.remove(0);
-                ensure!(load.rows == Some(added), "{step}: {load:?}");
-                lake.compare(&client, "log", "log", "true").await?;
+            for (writer, connector) in [("delta", "delta_lake"), ("iceberg", "iceberg")] {
+                let lake = Lake { writer, connector, dir: tempfile::tempdir()? };
+                // The late rows are older than all others. The second time they also repeat stored ones.
+                let spec = spec(writer, &lake.source("log"), APPEND);
+                for (step, added) in [("create_log", 20), ("append_late", 3), ("append", 10), ("append_late", 3)] {
+                    lake.write(step).await?;
+                    let load = client.apply(&spec).await?.remove(0);
+                    ensure!(load.rows == Some(added), "{step}: {load:?}");
+                    lake.compare(&client, writer, "log", "true").await?;
+                }
             }
             cluster.stop().await
         });

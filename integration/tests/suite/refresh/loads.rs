@@ -85,7 +85,8 @@ fn loads_take_the_selected_rows_and_appends_skip_unchanged_files() {
         apply(&client, &part(", refresh_check_interval: 1h"), "adjusted").await?;
         is(&client, "SELECT version FROM system.tables", 1).await?;
 
-        let log = csv(dir.path(), "name: log, time_column: last_modified", "refresh_mode: append");
+        let log =
+            csv(dir.path(), "name: log, time_column: last_modified", "refresh_mode: append, write_mode: acceleration");
         apply(&client, &log, "created").await?;
         // The listing stays the same, and reading the file would fail.
         write_at(&first, &rows.replace("100,", "1x0,"), time)?;
@@ -101,7 +102,8 @@ fn loads_take_the_selected_rows_and_appends_skip_unchanged_files() {
         apply(&client, &log, "appended").await?;
         is(&client, "SELECT sum(v) FROM log", 112).await?;
 
-        let kept = csv(dir.path(), "name: kept", "retention_sql: 'DELETE FROM kept WHERE v >= 10'");
+        let kept =
+            csv(dir.path(), "name: kept", "retention_sql: 'DELETE FROM kept WHERE v >= 10', write_mode: acceleration");
         apply(&client, &kept, "created").await?;
         is(&client, "SELECT sum(v) FROM kept", 2).await?;
         client.update("INSERT INTO kept (v) VALUES (5), (50), (NULL)").await?;
@@ -133,10 +135,10 @@ mod full {
         apply(client, &spec, "created").await?;
         file("b.csv", "2,2026-01-01T23:00:00-06:00,10\n3,2026-01-02T06:00:00+05:00,100\n")?;
         apply(client, &spec, "appended").await?;
-        is(client, "SELECT sum(v) FROM texts", 11).await?;
+        is(client, "SELECT sum(v) FROM texts", 111).await?;
         file("c.csv", "4,soon,1000\n")?;
         fails(client, &spec, "column `at`").await?;
-        is(client, "SELECT sum(v) FROM texts", 11).await
+        is(client, "SELECT sum(v) FROM texts", 111).await
     }
 
     async fn partition_columns(client: &Client) -> anyhow::Result<()> {
@@ -157,7 +159,7 @@ mod full {
             apply(client, spec, "appended").await?;
         }
         is(client, "SELECT sum(v) FROM months", 1011).await?;
-        is(client, "SELECT sum(v) FROM by_file", 111).await
+        is(client, "SELECT sum(v) FROM by_file", 1111).await
     }
 
     async fn soft_deletes(client: &Client) -> anyhow::Result<()> {

@@ -103,8 +103,18 @@ async fn materialized_views_refresh_as_their_options_say(client: &Client) -> Res
     for query in [grouped, "SELECT k, count(*) OVER (PARTITION BY k) AS n FROM t"] {
         refused(client, &counts("", query), "set primary_key").await?;
     }
-    client.update(&counts(", primary_key = 'k'", grouped)).await?;
-    client.update("DROP MATERIALIZED VIEW counts").await?;
+    // So would one of a stored view, however far below.
+    client.update(&format!("CREATE MATERIALIZED VIEW sums AS {grouped}")).await?;
+    client.update("CREATE VIEW of_sums AS SELECT * FROM sums").await?;
+    client.update("CREATE MATERIALIZED VIEW above AS SELECT * FROM of_sums").await?;
+    for input in ["sums", "of_sums", "above"] {
+        refused(client, &counts("", &format!("SELECT k, n FROM {input}")), "the rows of sums").await?;
+    }
+    for query in [grouped, "SELECT k, n FROM above"] {
+        client.update(&counts(", primary_key = 'k'", query)).await?;
+        client.update("DROP MATERIALIZED VIEW counts").await?;
+    }
+    client.update("DROP MATERIALIZED VIEW sums CASCADE").await?;
     // A failure keeps the rows, and the next change ends it.
     becomes(client, "SELECT count(*) FROM system.refreshes WHERE table_name = 'live' AND status = 'failed'", 1).await?;
     is(client, "SELECT n FROM live", 0).await?;

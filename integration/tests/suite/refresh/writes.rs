@@ -132,40 +132,98 @@ async fn write_in_every_way(client: &Client, postgres: &Postgres, later: bool) -
 }
 
 #[test]
-fn access_read_refuses_writes_and_apply_warns_of_those_that_a_refresh_discards() {
+fn a_dataset_takes_writes_and_loses_them_only_as_its_owner_says() {
+    const LOCAL: &str = "write_mode: acceleration";
     run(async {
         let _turn = turns::shared().await?;
         let (dir, cluster) = (tempfile::tempdir()?, ClusterBuilder::default().executors(1).start().await?);
         let (client, file) = (cluster.client()?, dir.path().join("t.csv"));
         std::fs::write(&file, "id,v\n1,10\n")?;
-        let spec = |keys: &str| {
+        let spec = |keys: &str, acceleration: &str| {
+            let from = file.display();
             format!(
-                "datasets: [{{name: t, from: 'file://{}', {keys} acceleration: {{refresh_mode: full}}}}]",
-                file.display()
+                "datasets: [{{name: t, from: 'file://{from}', time_column: id, {keys} acceleration: {{{acceleration}}}}}]"
             )
         };
-        client.apply(&spec("")).await?;
-        ensure!(!warnings(&client, &spec("")).await?.contains("discards"));
-        changes(&client, "INSERT INTO t VALUES (2, 20)", 1).await?;
-        ensure!(warnings(&client, &spec("")).await?.contains("a refresh discards what was written"));
-
-        client.apply(&spec("access: read,")).await?;
-        for sql in [
-            "INSERT INTO t VALUES (3, 30)",
-            "INSERT OVERWRITE t VALUES (3, 30)",
-            "UPDATE t SET v = 0",
-            "DELETE FROM t WHERE id = 1",
-            "TRUNCATE t",
-            "CREATE OR REPLACE TABLE t (a INT)",
-        ] {
-            refused(&client, sql, ErrorKind::Unsupported, "access: read_write").await?;
+        let refresh = async || client.action("ancho.refresh", r#"{"table": "t"}"#).await;
+        for (keys, acceleration) in
+            [("", "refresh_mode: append"), ("", "primary_key: id"), ("access: read_write,", ""), ("access: read,", "")]
+        {
+            client.apply(&spec(keys, acceleration)).await?;
+            for sql in [
+                "INSERT INTO t VALUES (3, 30)",
+                "INSERT INTO t SELECT id + 1, v FROM t",
+                "INSERT OVERWRITE t VALUES (3, 30)",
+                "UPDATE t SET v = 0 WHERE id = 1",
+                "DELETE FROM t WHERE id = 1",
+                "DELETE FROM t",
+                "MERGE INTO t USING (SELECT 1 AS id) s ON t.id = s.id WHEN MATCHED THEN DELETE",
+                "TRUNCATE t",
+                "BEGIN; DELETE FROM t; COMMIT",
+                "BEGIN; INSERT INTO t VALUES (3, 30); COMMIT",
+            ] {
+                refused(&client, sql, ErrorKind::Unsupported, LOCAL).await?;
+            }
+            let ingested = client.append("t", client.query("SELECT * FROM t").await?.batches.remove(0)).await;
+            ensure!(format!("{ingested:?}").contains(LOCAL), "{ingested:?}");
+            ensure!(here(&client, ROWS).await? == ["1:10"]);
         }
-        client.action("ancho.refresh", r#"{"table": "t"}"#).await?;
+        refused(&client, "CREATE OR REPLACE TABLE t (a INT)", ErrorKind::Unsupported, "access: read").await?;
+
+        ensure!(warnings(&client, &spec("", LOCAL)).await?.contains("each refresh discards"));
+        changes(&client, "INSERT OVERWRITE t VALUES (2, 20)", 1).await?;
+        // Without the key nothing discards the write.
+        ensure!(warnings(&client, &spec("", "")).await?.contains("its refreshes fail"));
+        let stopped = refresh().await;
+        ensure!(format!("{stopped:?}").contains("was written to"), "{stopped:?}");
+        for changed in ["primary_key: id", "refresh_mode: append", "enabled: false"] {
+            let change = client.try_apply(&spec("", changed)).await?.remove(0);
+            ensure!(change.detail.as_ref().is_some_and(|why| why.contains("file_create")), "{changed}: {change:?}");
+            ensure!(here(&client, ROWS).await? == ["2:20"], "{changed}");
+        }
+        client.apply(&spec("", LOCAL)).await?;
+        ensure!(here(&client, ROWS).await? == ["2:20"]);
+        refresh().await?;
         ensure!(here(&client, ROWS).await? == ["1:10"]);
-        ensure!(!warnings(&client, &spec("")).await?.contains("discards"));
         changes(&client, "DELETE FROM t WHERE id = 1", 1).await?;
+        client.apply(&spec("", "mode: file_create")).await?;
+        refresh().await?;
+        ensure!(here(&client, ROWS).await? == ["1:10"]);
+
+        client.update("DROP TABLE t").await?;
+        a_sink_keeps_its_writes(&client, &spec("", "")).await?;
         cluster.stop().await
     });
+}
+
+async fn a_sink_keeps_its_writes(client: &Client, with_source: &str) -> anyhow::Result<()> {
+    let sink = |more: &str, key: &str| {
+        let columns = format!("[{{name: id, type: INT}}, {{name: v, type: BIGINT}}{more}]");
+        format!(
+            "datasets: [{{name: t, from: sink, access: read_write, columns: {columns}, acceleration: {{primary_key: {key}}}}}]"
+        )
+    };
+    ensure!(warnings(client, &sink("", "id")).await? == "[]");
+    changes(client, "INSERT INTO t VALUES (1, 10), (2, 20), (3, 30)", 3).await?;
+    client.update("BEGIN; INSERT INTO t VALUES (1, 11); DELETE FROM t WHERE id = 2; COMMIT").await?;
+    let wider = sink(", {name: doc, type: JSON}", "id");
+    for (spec, action) in [
+        (sink("", "id"), "unchanged"),
+        (sink("", "v"), "failed"),
+        (with_source.to_owned(), "failed"),
+        (wider.clone(), "adjusted"),
+        (wider, "unchanged"),
+        (sink("", "id"), "failed"),
+    ] {
+        let change = client.try_apply(&spec).await?.remove(0);
+        ensure!(change.action == action, "{spec}: {change:?}");
+    }
+    let refreshed = client.action("ancho.refresh", r#"{"table": "t"}"#).await;
+    ensure!(format!("{refreshed:?}").contains("nothing to refresh"), "{refreshed:?}");
+    ensure!(here(client, ROWS).await? == ["1:11", "3:30"]);
+    changes(client, r#"UPDATE t SET doc = '{"a": 7}' WHERE id = 3"#, 1).await?;
+    ensure!(here(client, "SELECT doc->>'a' FROM t WHERE id = 3").await? == ["7"]);
+    Ok(())
 }
 
 #[test]

@@ -270,6 +270,29 @@ fn owners_cannot_borrow_the_privileges_of_others() {
             all(&admin, &["DROP VIEW of_bob CASCADE", "DROP USER IF EXISTS bob"]).await?;
         }
 
+        // The stored rows of a materialized view close too, and a new user of the owner's name does not open them.
+        all(&admin, &["CREATE USER bob ROLE write"]).await?;
+        let bob = server.client()?.with_token(&column(&admin, "CREATE API KEY of_bob FOR bob").await?[0]);
+        bob.update("CREATE MATERIALIZED VIEW stored AS SELECT k FROM pay").await?;
+        all(&admin, &["CREATE VIEW on_top AS SELECT k FROM stored", "GRANT SELECT ON stored, on_top TO eve"]).await?;
+        let queries = ["SELECT k FROM stored", "SELECT k FROM on_top"];
+        for (change, is_open) in [
+            ("ALTER USER bob RENAME TO rob", true),
+            ("DROP USER rob", false),
+            ("CREATE USER bob", false),
+            ("ALTER MATERIALIZED VIEW stored OWNER TO admin", true),
+        ] {
+            admin.update(change).await?;
+            for sql in queries {
+                match is_open {
+                    true => ensure!(column(&eve, sql).await? == ["7"], "{change}: {sql}"),
+                    false => denied(&eve, sql).await?,
+                }
+            }
+            ensure!(column(&admin, unowned).await?.is_empty() == is_open, "{change}");
+        }
+        all(&admin, &["DROP MATERIALIZED VIEW stored CASCADE", "DROP USER bob"]).await?;
+
         // By renaming the labels that a policy tests.
         let labeled = [
             "CREATE TYPE level AS ENUM ('open', 'secret')",

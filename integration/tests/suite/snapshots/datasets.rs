@@ -19,7 +19,9 @@ pub(super) fn source(dir: &Path, name: &str, rows: usize) -> anyhow::Result<()> 
 
 pub(super) fn spec(dir: &Path, name: &str, more: &str) -> String {
     let dir = dir.display();
-    let acceleration = format!("partition_by: ['bucket(2, k)'], snapshots_location: 'file://{dir}/{name}', {more}");
+    let acceleration = format!(
+        "partition_by: ['bucket(2, k)'], write_mode: acceleration, snapshots_location: 'file://{dir}/{name}', {more}"
+    );
     format!("datasets: [{{from: 'file://{dir}/{name}.csv', name: {name}, acceleration: {{{acceleration}}}}}]")
 }
 

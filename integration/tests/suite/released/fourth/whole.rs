@@ -49,6 +49,19 @@ fn writes_follow_the_stored_definitions(fixture: &Fixture) -> anyhow::Result<()>
     fixture.replay("forms_changes.txt")
 }
 
+fn a_dataset_that_was_written_to_waits_for_its_owner(fixture: &Fixture) -> anyhow::Result<()> {
+    const IDS: &str = "SELECT id FROM stock ORDER BY id";
+    fixture.write("files/stock.csv", "id,item\n1,desk\n")?;
+    fails_with(fixture.sql("DELETE FROM stock"), "write_mode: acceleration")?;
+    fails_with(fixture.ancho(&["refresh", "stock"]), "was written to")?;
+    fixture.wait_for(IDS, &["2", "3"])?;
+    let spec =
+        "datasets: [{name: stock, from: 'file:///proc/self/cwd/files/stock.csv', acceleration: {mode: file_create}}]";
+    fixture.write("stock.yaml", spec)?;
+    fixture.ancho(&["apply", "-f", &fixture.dir().join("stock.yaml").to_string_lossy()])?;
+    fixture.wait_for(IDS, &["1"])
+}
+
 #[test]
 fn rows_and_definitions_are_kept_and_take_writes() {
     with_fixture(|fixture| {
@@ -56,7 +69,8 @@ fn rows_and_definitions_are_kept_and_take_writes() {
         rows_are_kept(fixture)?;
         finalize(fixture)?;
         rows_are_kept(fixture)?;
-        writes_follow_the_stored_definitions(fixture)
+        writes_follow_the_stored_definitions(fixture)?;
+        a_dataset_that_was_written_to_waits_for_its_owner(fixture)
     });
 }
 

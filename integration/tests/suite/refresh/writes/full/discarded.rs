@@ -36,14 +36,14 @@ fn apply_warns_whenever_it_or_a_refresh_discards_writes_to_files() {
         std::fs::write(&file, "id,v\n1,10\n")?;
         let spec = |acceleration: &str| {
             let from = file.display();
-            format!("datasets: [{{name: t, from: 'file://{from}', time_column: id, acceleration: {{{acceleration}}}}}]")
+            let keys = format!("write_mode: acceleration, {acceleration}");
+            format!("datasets: [{{name: t, from: 'file://{from}', time_column: id, acceleration: {{{keys}}}}}]")
         };
         for changed in [
             "partition_by: ['bucket(2, id)']",
             "primary_key: id",
             "refresh_sql: 'SELECT * FROM t WHERE v > 0'",
             "mode: file_create",
-            "enabled: false",
         ] {
             let unwritten = warnings(&client, &spec(FULL)).await?;
             ensure!(!unwritten.contains("written to"), "before {changed}: {unwritten}");
