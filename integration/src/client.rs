@@ -3,7 +3,7 @@ use std::{fmt, path::Path, sync::Arc, time::Duration};
 
 use ancho_core::{
     error::{Error, ErrorKind},
-    tls,
+    rpc, tls,
 };
 use anyhow::{bail, ensure};
 use arrow::{
@@ -160,7 +160,9 @@ impl Client {
     }
 
     fn over(url: &str, endpoint: &Endpoint) -> Self {
-        Self { url: url.to_owned(), inner: FlightSqlServiceClient::new(endpoint.connect_lazy()), transaction: None }
+        let mut inner = FlightSqlServiceClient::new(endpoint.connect_lazy());
+        inner.set_header(rpc::SESSION_HEADER, rpc::CONNECTION_SESSION);
+        Self { url: url.to_owned(), inner, transaction: None }
     }
 
     /// The same connection with a token, an API key or a JWT in place of its credentials.

@@ -1,6 +1,7 @@
 //! Any Flight SQL server as an engine: how the suite reaches an Ancho cluster.
 
 use super::engine::{ConcurrentRun, SqlEngine, run_in_tasks};
+use ancho_core::rpc;
 use ancho_macros::async_trait;
 use anyhow::{Context, bail};
 use arrow::record_batch::RecordBatch;
@@ -36,7 +37,9 @@ impl FlightSqlEngine {
 
     /// Uses a channel that the caller has opened, with TLS or otherwise.
     pub fn from_channel(name: impl Into<String>, channel: Channel) -> Self {
-        Self { name: name.into(), client: FlightSqlServiceClient::new(channel.clone()), channel }
+        let mut client = FlightSqlServiceClient::new(channel.clone());
+        client.set_header(rpc::SESSION_HEADER, rpc::CONNECTION_SESSION);
+        Self { name: name.into(), client, channel }
     }
 
     /// Sends a bearer token with every request.

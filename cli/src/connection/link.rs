@@ -102,6 +102,7 @@ impl Link {
         }
         let mut client = FlightSqlServiceClient::new_from_inner(inner);
         client.set_header(MESSAGE_BYTES_HEADER, MAX_MESSAGE.to_string());
+        client.set_header(rpc::SESSION_HEADER, rpc::CONNECTION_SESSION);
         let mut link = Self { url: url.to_owned(), channel, client, authorization: None, pinned };
         link.log_in(credentials).await?;
         Ok(link)
@@ -112,6 +113,7 @@ impl Link {
         let inner = FlightServiceClient::new(Noticing { channel: self.channel.clone(), notices: notices.clone() });
         let mut client = FlightSqlServiceClient::new_from_inner(inner.max_decoding_message_size(MAX_MESSAGE));
         client.set_header(MESSAGE_BYTES_HEADER, MAX_MESSAGE.to_string());
+        client.set_header(rpc::SESSION_HEADER, rpc::CONNECTION_SESSION);
         if let Some(header) = &self.authorization {
             client.set_header(AUTHORIZATION, header.expose());
         }

@@ -66,7 +66,7 @@ impl Connection {
 
     /// Whether there is another scheduler, and nothing that only this one has.
     fn can_move(&self) -> bool {
-        self.access.urls.len() > 1 && self.transaction.is_none() && !self.session.has_temporary_tables
+        self.access.urls.len() > 1 && self.transaction.is_none() && self.session.unrestorable().is_empty()
     }
 
     /// Replaces the connection and restores its settings. What cannot be restored is an error, since the next statement
@@ -84,9 +84,7 @@ impl Connection {
                 Err(failure) => lost.push(format!("`{sql}` ({})", failure.message)),
             }
         }
-        if self.session.has_temporary_tables {
-            lost.push("its temporary tables".to_owned());
-        }
+        lost.extend(self.session.unrestorable());
         (self.link, self.session) = (link, restored);
         if !lost.is_empty() {
             return Err(Error::invalid(format!(

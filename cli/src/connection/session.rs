@@ -5,7 +5,9 @@ use ancho_core::sql_text::{Group, Kind, Verb, significant};
 pub(super) struct Session {
     /// The statements that give a new session the same settings, in order.
     pub(super) settings: Vec<String>,
-    pub(super) has_temporary_tables: bool,
+    has_temporary_tables: bool,
+    /// A query has called a function that changes the session, and cannot be repeated.
+    has_effects: bool,
     /// The settings at the begin of the open transaction, and at each of its savepoints, with their names.
     saved: Vec<(String, Vec<String>)>,
 }
@@ -38,8 +40,27 @@ impl Session {
                 self.has_temporary_tables |=
                     kind.any(|word| matches!(*word, "TEMP" | "TEMPORARY")) || rest.contains(&"PG_TEMP");
             }
+            ["SELECT" | "WITH", ..] => {
+                let locks = [
+                    "pg_advisory_lock",
+                    "pg_advisory_lock_shared",
+                    "pg_try_advisory_lock",
+                    "pg_try_advisory_lock_shared",
+                ];
+                self.has_effects |=
+                    significant(sql).any(|token| token.is("set_config") || locks.iter().any(|name| token.is(name)));
+            }
             _ => {}
         }
+    }
+
+    /// What no other connection can have.
+    pub(super) fn unrestorable(&self) -> Vec<String> {
+        let all = [
+            (self.has_temporary_tables, "its temporary tables"),
+            (self.has_effects, "its advisory locks or the values of set_config"),
+        ];
+        all.into_iter().filter(|(has, _)| *has).map(|(_, what)| what.to_owned()).collect()
     }
 
     pub(super) fn begin(&mut self) {
@@ -63,7 +84,7 @@ impl Session {
 
     /// Whether any new session would do as well.
     pub(super) fn is_empty(&self) -> bool {
-        self.settings.is_empty() && !self.has_temporary_tables
+        self.settings.is_empty() && self.unrestorable().is_empty()
     }
 }
 
@@ -115,6 +136,14 @@ mod tests {
         assert_eq!(session.settings, ["use a", "use b", "prepare p as select 1"]);
         session.end(false);
         assert_eq!(session.settings, ["use a", "prepare p as select 1"]);
+    }
+
+    #[test]
+    fn functions_that_change_the_session_are_noticed() {
+        for sql in ["select set_config('search_path', 's', false)", "SELECT PG_ADVISORY_LOCK(1)"] {
+            assert_eq!(after(&[sql]).unrestorable().len(), 1, "{sql}");
+        }
+        assert!(after(&["select pg_advisory_xact_lock(1), 'set_config'"]).is_empty());
     }
 
     #[test]

@@ -24,7 +24,9 @@ class Cluster:
         timeouts = {
             f"adbc.flight.sql.rpc.timeout_seconds.{call}": TIMEOUT_SECONDS for call in ("query", "fetch", "update")
         }
-        self._database = flightsql.connect(url, db_kwargs=timeouts | (options or {}), autocommit=True)
+        # A lost connection is an outage here, which no test passes.
+        session = {"adbc.flight.sql.rpc.call_header.x-ancho-session": "connection"}
+        self._database = flightsql.connect(url, db_kwargs=timeouts | session | (options or {}), autocommit=True)
 
     def query(self, sql: str) -> pa.Table:
         """Runs a query without preparing it."""

@@ -58,6 +58,10 @@ pub fn as_operand(parameter: Field, of_division: bool) -> Field {
     parameter.with_metadata([(OPERAND.to_owned(), operator.to_owned())].into())
 }
 
+pub(crate) fn is_operand(parameter: &Field) -> bool {
+    parameter.metadata().contains_key(OPERAND)
+}
+
 /// The parameters as clients see them: in edge types, those without a type as text, which every driver can bind.
 #[must_use]
 pub fn announced_parameters(wanted: &Schema) -> SchemaRef {

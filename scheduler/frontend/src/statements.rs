@@ -4,7 +4,7 @@ mod do_block;
 use std::{borrow::Borrow, sync::Arc, time::Duration};
 
 use ancho_core::{
-    error::{Error, ErrorKind, Result},
+    error::{Condition, Error, ErrorKind, Result},
     notice::Notices,
     source::remote::cdc::Push,
     sql_text::{Text, Verb},
@@ -66,12 +66,14 @@ pub struct Statements {
     pub(crate) cancel: Option<CancellationToken>,
     /// Then `?` is an operator, not a placeholder, and prepared statements have the origins of their columns.
     is_for_postgres: bool,
+    /// Why a write outside a transaction is refused, if it is.
+    pub(crate) autocommit_refusal: Option<&'static str>,
 }
 
 impl Statements {
     /// Runs statements on `service`, rows in slices of about `slice_bytes`.
     pub(crate) fn over(service: Arc<dyn Service>, slice_bytes: usize, context: RequestContext) -> Self {
-        Self { service, slice_bytes, context, cancel: None, is_for_postgres: false }
+        Self { service, slice_bytes, context, cancel: None, is_for_postgres: false, autocommit_refusal: None }
     }
 
     /// The same for one request: every call of the service carries its context.
@@ -116,6 +118,10 @@ impl Statements {
         transaction: Option<&str>,
         parameters: Option<&RecordBatch>,
     ) -> Result<Outcome> {
+        // A part of a result reads no temporary table, and any scheduler may serve it.
+        if let Some(session) = self.context.session.as_ref().filter(|_| self.context.part.is_none()) {
+            self.checked(sql, session.check_whole(!self.context.is_probe))?;
+        }
         self.service.execute(Request { context: &self.context, transaction, sql, parameters }, operation).await
     }
 
@@ -353,6 +359,9 @@ impl Statements {
         }
         if let Some(script) = self.checked(&sql, script_of(&handle))? {
             return Ok(self.apply_script(&script, request, None).await?.0);
+        }
+        if let Some(refusal) = self.autocommit_refusal.filter(|_| handle.transaction.is_none() && sql.verb().writes()) {
+            return self.checked(&sql, Err(Error::invalid(refusal).with(Condition::NoTransaction)));
         }
         if sql.verb() == Verb::Do {
             let block = self.checked(&sql, DoBlock::parse(&sql))?;

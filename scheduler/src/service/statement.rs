@@ -2,7 +2,7 @@
 use ancho_control::raft::submit::in_statement;
 use ancho_core::{
     error::{Condition, Error, Result},
-    sql_text::{Group, Text, Verb},
+    sql_text::{Group, Text},
 };
 use ancho_frontend::{
     caller::Caller,
@@ -88,19 +88,8 @@ impl StatementContext {
 
     /// A read-only transaction or session changes nothing but itself.
     fn check_may_write(&self, sql: &Text) -> Result<()> {
-        let (verb, chosen) = (sql.verb(), self.transaction().and_then(|transaction| transaction.read_only()));
-        let is_harmless = verb.group() == Group::Setting
-            || matches!(
-                verb,
-                Verb::Savepoint
-                    | Verb::Release
-                    | Verb::Rollback
-                    | Verb::Unlisten
-                    | Verb::Kill
-                    | Verb::Analyze
-                    | Verb::Lock
-            );
-        if is_harmless || !chosen.unwrap_or_else(|| self.request.settings.is_read_only()) {
+        let chosen = self.transaction().and_then(|transaction| transaction.read_only());
+        if !sql.verb().writes() || !chosen.unwrap_or_else(|| self.request.settings.is_read_only()) {
             return Ok(());
         }
         Err(Error::invalid("the transaction is read-only").with(Condition::ReadOnlyTransaction))

@@ -41,6 +41,7 @@ impl StatementContext {
     /// Creates the session's temporary schema if `name` is to be its first table or view.
     pub(crate) async fn provide_schema(&self, name: &TableName) -> Result<()> {
         let Some(session) = self.request.session.as_ref().filter(|_| name.is_temporary()) else { return Ok(()) };
+        session.hold("a temporary table or view")?;
         let state = self.node().linearizable().await?;
         let name = self.temporary.keep(session);
         if !state.has_schema(&name) {

@@ -28,6 +28,9 @@ pub const MAX_HEADER_LIST: u32 = 256 * 1024;
 pub const EXPECTED_CLUSTERING: &str = "ancho-clustering-bin";
 /// Metadata of `EnsurePartitions`: the schema version of the table at which the keys were computed.
 pub const SCHEMA_VERSION: &str = "ancho-schema-version";
+/// With the value [`CONNECTION_SESSION`], a Flight SQL client without cookies says that it notices a reconnect itself.
+pub const SESSION_HEADER: &str = "x-ancho-session";
+pub const CONNECTION_SESSION: &str = "connection";
 
 /// Flow-control windows: shuffles between two processes must not wait for acknowledgements.
 pub const STREAM_WINDOW: u32 = 4 * 1024 * 1024;

@@ -231,7 +231,10 @@ mod full {
     }
 
     async fn flight(url: String) -> anyhow::Result<FlightSqlServiceClient<Channel>> {
-        Ok(FlightSqlServiceClient::new(Channel::from_shared(url.replace("grpc:", "http:"))?.connect().await?))
+        let mut client =
+            FlightSqlServiceClient::new(Channel::from_shared(url.replace("grpc:", "http:"))?.connect().await?);
+        client.set_header(ancho_core::rpc::SESSION_HEADER, ancho_core::rpc::CONNECTION_SESSION);
+        Ok(client)
     }
 
     /// Its slot is freed, and a kill or a timeout ends it on every node.

@@ -90,10 +90,11 @@ impl Call {
         match action.r#type.as_str() {
             CREATE_PREPARED_STATEMENT => {
                 let request: ActionCreatePreparedStatementRequest = unpack(&action)?;
-                let transaction = transaction(request.transaction_id.as_ref())?;
+                let transaction = self.transaction(request.transaction_id.as_ref())?;
                 let prepared = self.statements.prepare(&request.query, transaction).await?;
                 let wanted = self.statements.wanted_in_session(&prepared.handle);
-                let parameters = if self.is_java { jdbc::parameters(&wanted) } else { declared_parameters(&wanted) };
+                let parameters =
+                    if self.driver.is_java() { jdbc::parameters(&wanted) } else { declared_parameters(&wanted) };
                 let result = ActionCreatePreparedStatementResult {
                     prepared_statement_handle: with_statement_id(&self.encode(&prepared.handle)?, uuid::Uuid::new_v4()),
                     dataset_schema: schema_bytes(&self.shown(prepared.schema))?,
@@ -136,8 +137,9 @@ impl Call {
             name if name.starts_with(OWN_PREFIX) => self.statements.action(name, action.body).await.map(Some),
             BEGIN_TRANSACTION => {
                 unpack::<ActionBeginTransactionRequest>(&action)?;
-                let transaction_id = self.statements.service.begin(self.statements.context()).await?.into();
-                Ok(Some(ActionBeginTransactionResult { transaction_id }.as_any().encode_to_vec().into()))
+                let id = self.statements.service.begin(self.statements.context()).await?;
+                self.note_transaction(Some(&id));
+                Ok(Some(ActionBeginTransactionResult { transaction_id: id.into() }.as_any().encode_to_vec().into()))
             }
             END_TRANSACTION => {
                 let end: ActionEndTransactionRequest = unpack(&action)?;
@@ -148,6 +150,7 @@ impl Call {
                     Ok(EndTransaction::Rollback) => self.statements.roll_back(id).await?,
                     _ => return Err(Error::invalid("a transaction is ended by a commit or a rollback")),
                 }
+                self.note_transaction(None);
                 Ok(None)
             }
             BEGIN_SAVEPOINT => Ok(answer(&savepoints::begin(&self.statements, unpack(&action)?).await?.as_any())),

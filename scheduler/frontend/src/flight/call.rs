@@ -1,12 +1,12 @@
 //! One Flight call: who makes it, in which session, and what its headers ask for.
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use ancho_core::error::Result;
+use ancho_core::error::{Error, Result};
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tonic::{
-    Extensions, Response,
+    Extensions, Response, Status,
     metadata::{MetadataMap, MetadataValue},
 };
 
@@ -14,6 +14,7 @@ use super::{
     bindings::{Bindings, statement_id},
     columns::with_decimal_digits,
     deadline::deadline,
+    driver::Driver,
     encode::{TARGET_MESSAGE_BYTES, message_limit},
 };
 use crate::{
@@ -24,6 +25,7 @@ use crate::{
     service::Service,
     session::{Lease, Sessions},
     statements::Statements,
+    status::to_status,
 };
 
 /// What all calls share.
@@ -46,7 +48,7 @@ pub(super) struct Call {
     chosen: Option<RequestId>,
     /// The largest message that the client takes.
     pub limit: usize,
-    pub is_java: bool,
+    pub driver: Driver,
 }
 
 impl Call {
@@ -59,15 +61,19 @@ impl Call {
         let (context, lease) =
             RequestContext::of_request(Protocol::Flight, metadata.as_ref(), extensions, &shared.sessions)?;
         let context = RequestContext { deadline: deadline(metadata), ..context };
-        let agent = metadata.get("user-agent").and_then(|agent| agent.to_str().ok());
-        Ok(Self {
-            statements: Statements::over(Arc::clone(service), TARGET_MESSAGE_BYTES, context),
+        let driver = Driver::of(metadata);
+        let mut statements = Statements::over(Arc::clone(service), TARGET_MESSAGE_BYTES, context);
+        statements.autocommit_refusal = driver.autocommit_refusal();
+        let call = Self {
+            statements,
             shared: Arc::clone(shared),
             lease,
             chosen: metadata.contains_key(REQUEST_ID_HEADER).then(|| RequestId::of_call(metadata)).transpose()?,
             limit: message_limit(metadata)?,
-            is_java: agent.is_some_and(|agent| agent.contains("grpc-java")),
-        })
+            driver,
+        };
+        call.note_obstacle(false);
+        Ok(call)
     }
 
     /// The ID for the call's write. A new one costs a system call, which reads are spared.
@@ -81,7 +87,7 @@ impl Call {
 
     /// The schema of a result as this client gets it, in every message: some clients compare them.
     pub(super) fn shown(&self, schema: SchemaRef) -> SchemaRef {
-        if self.is_java { with_decimal_digits(&schema) } else { schema }
+        if self.driver.is_java() { with_decimal_digits(&schema) } else { schema }
     }
 
     /// A handle that only this user can run.
@@ -91,6 +97,12 @@ impl Call {
 
     /// The statement of a prepared handle with the parameters that were bound to it last, and the same encoded.
     pub(super) fn prepared(&self, bytes: &Bytes) -> Result<(StatementHandle, Bytes)> {
+        let (mut handle, encoded) = self.bound(bytes)?;
+        let encoded = if self.join_transaction(&mut handle) { self.encode(&handle)? } else { encoded };
+        Ok((handle, encoded))
+    }
+
+    fn bound(&self, bytes: &Bytes) -> Result<(StatementHandle, Bytes)> {
         let handle = StatementHandle::decode_for(self.owner(), bytes)?;
         if handle.parameters.is_some() {
             // This client keeps the new handle itself.
@@ -111,16 +123,27 @@ impl Call {
 
     /// A response with the call's notices, and the session cookie if the client's is out of date.
     pub(super) fn respond<T>(&self, message: T) -> Response<T> {
-        let mut response = with_cookie(message, self.lease.set_cookie(false));
+        let mut response = with_cookie(message, self.lease.set_cookie_or_probe());
         self.statements.context().notices.write_to(response.metadata_mut().as_mut());
         response
+    }
+
+    /// The status of a failed call, with the cookie too: a failed commit undoes settings.
+    pub(super) fn fail(&self, error: Error) -> Status {
+        let mut status = to_status(error);
+        add_cookie(status.metadata_mut(), self.lease.set_cookie_or_probe());
+        status
     }
 }
 
 pub(super) fn with_cookie<T>(message: T, cookie: Option<String>) -> Response<T> {
     let mut response = Response::new(message);
-    if let Some(cookie) = cookie.and_then(|cookie| MetadataValue::try_from(cookie).ok()) {
-        response.metadata_mut().insert("set-cookie", cookie);
-    }
+    add_cookie(response.metadata_mut(), cookie);
     response
+}
+
+fn add_cookie(metadata: &mut MetadataMap, cookie: Option<String>) {
+    if let Some(cookie) = cookie.and_then(|cookie| MetadataValue::try_from(cookie).ok()) {
+        metadata.insert("set-cookie", cookie);
+    }
 }

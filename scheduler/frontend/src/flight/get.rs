@@ -1,14 +1,17 @@
 //! GetFlightInfo, GetSchema and DoGet: describing what a command asks for, and fetching it.
 use ancho_core::error::{Error, Result};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
-use arrow_flight::{FlightDescriptor, FlightEndpoint, FlightInfo, Ticket, sql::Command};
+use arrow_flight::{
+    FlightDescriptor, FlightEndpoint, FlightInfo, Ticket,
+    sql::{Command, SqlInfo},
+};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use prost::Message;
 
 use super::{
     call::Call, decode_command, decode_descriptor, encode::schema_bytes, metadata::metadata_batch, refused,
-    ticket::StatementTicket, transaction,
+    ticket::StatementTicket,
 };
 use crate::{
     handle::StatementHandle,
@@ -27,7 +30,7 @@ impl Call {
     pub(super) async fn planned(&self, command: &Command) -> Result<Option<(StatementHandle, SchemaRef)>> {
         let handle = match command {
             Command::CommandStatementQuery(query) => {
-                let transaction = transaction(query.transaction_id.as_ref())?;
+                let transaction = self.transaction(query.transaction_id.as_ref())?;
                 let prepared = self.statements.prepare(&query.query, transaction).await?;
                 if prepared.handle.kind == StatementKind::Query {
                     return Ok(Some((prepared.handle, prepared.schema)));
@@ -43,8 +46,14 @@ impl Call {
 
     /// The answer to a metadata command.
     fn metadata(&self, command: &Command) -> Result<RecordBatch> {
+        // The ADBC driver asks just this when it connects, but not when it reconnects.
+        if let Command::CommandGetSqlInfo(asked) = command
+            && asked.info == [SqlInfo::FlightSqlServerTransaction as u32]
+        {
+            self.note_transaction(None);
+        }
         let (service, context) = (self.statements.service.as_ref(), self.statements.context());
-        metadata_batch(command, service, context, self.shared.transaction_idle, self.is_java)?
+        metadata_batch(command, service, context, self.shared.transaction_idle, self.driver.is_java())?
             .ok_or_else(|| refused(command))
     }
 

@@ -18,6 +18,7 @@ mod call;
 mod cancel;
 mod columns;
 mod deadline;
+mod driver;
 mod encode;
 mod get;
 mod jdbc;
@@ -186,14 +187,14 @@ impl FlightService for FlightFrontend {
         let call = self.call(&request)?;
         let mut meter = StatementMeter::start(FRONTEND, Measured::Prepare);
         let info = call.info(request.into_inner(), &mut meter).await;
-        meter.finish(info).map(|info| call.respond(info)).map_err(to_status)
+        meter.finish(info).map(|info| call.respond(info)).map_err(|error| call.fail(error))
     }
 
     async fn poll_flight_info(&self, request: Request<FlightDescriptor>) -> Result<Response<PollInfo>, Status> {
         let call = self.call(&request)?;
         let mut meter = StatementMeter::start(FRONTEND, Measured::Prepare);
         let info = call.poll(request.into_inner(), &mut meter).await;
-        meter.finish(info).map(|info| call.respond(info)).map_err(to_status)
+        meter.finish(info).map(|info| call.respond(info)).map_err(|error| call.fail(error))
     }
 
     async fn get_schema(&self, request: Request<FlightDescriptor>) -> Result<Response<SchemaResult>, Status> {
@@ -203,7 +204,7 @@ impl FlightService for FlightFrontend {
             let schema = call.schema(&decode_descriptor(&request.into_inner().cmd)?).await?;
             Ok(SchemaResult { schema: schema_bytes(&call.shown(schema))? })
         };
-        meter.finish(described.await).map(|schema| call.respond(schema)).map_err(to_status)
+        meter.finish(described.await).map(|schema| call.respond(schema)).map_err(|error| call.fail(error))
     }
 
     async fn do_get(&self, request: Request<Ticket>) -> Result<Response<Self::DoGetStream>, Status> {
@@ -217,15 +218,16 @@ impl FlightService for FlightFrontend {
             }
             Err(error) => {
                 meter.fail(error.kind);
-                Err(to_status(error))
+                Err(call.fail(error))
             }
         }
     }
 
     async fn do_put(&self, request: Request<Streaming<FlightData>>) -> Result<Response<Self::DoPutStream>, Status> {
         let call = self.call(&request)?;
+        call.note_obstacle(true);
         let meter = StatementMeter::start(FRONTEND, Measured::Update);
-        let answer = meter.finish_counted(call.put(request.into_inner()).await).map_err(to_status)?;
+        let answer = meter.finish_counted(call.put(request.into_inner()).await).map_err(|error| call.fail(error))?;
         let stream: Self::DoPutStream = stream::iter([Ok(PutResult { app_metadata: answer })]).boxed();
         Ok(call.respond(stream))
     }
@@ -234,7 +236,7 @@ impl FlightService for FlightFrontend {
         let call = self.call(&request)?;
         let closes = request.get_ref().r#type == actions::CLOSE_SESSION;
         let meter = StatementMeter::start(FRONTEND, Measured::Action);
-        let answers = meter.finish(call.action(request.into_inner()).await).map_err(to_status)?;
+        let answers = meter.finish(call.action(request.into_inner()).await).map_err(|error| call.fail(error))?;
         let stream: Self::DoActionStream = stream::iter(answers.map(|body| Ok(arrow_flight::Result { body }))).boxed();
         Ok(if closes { with_cookie(stream, Some(Lease::remove_cookie())) } else { call.respond(stream) })
     }

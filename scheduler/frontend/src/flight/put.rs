@@ -30,13 +30,12 @@ use tonic::Streaming;
 use super::{
     bindings::{statement_id, with_statement_id},
     call::Call,
-    decode_command, refused, transaction, undecodable,
+    decode_command, jdbc, refused, undecodable,
 };
 use crate::{
     handle::StatementHandle,
     ingest_options::{until_end_marker, with_layout},
     service::{Ingest, WhereMissing, WhereThere},
-    statements::Statements,
 };
 
 type Messages = stream::BoxStream<'static, Result<FlightData, tonic::Status>>;
@@ -56,7 +55,7 @@ impl Call {
             .ok_or_else(|| Error::invalid("the first message put carries no descriptor"))?;
         match decode_command(&descriptor.cmd)? {
             Command::CommandStatementUpdate(update) => {
-                let transaction = transaction(update.transaction_id.as_ref())?;
+                let transaction = self.transaction(update.transaction_id.as_ref())?;
                 self.statements.update_text(&update.query, transaction, self.request()).await.map(updated)
             }
             Command::CommandPreparedStatementQuery(query) => {
@@ -65,13 +64,14 @@ impl Call {
                 Ok((answer.encode_to_vec().into(), 0))
             }
             Command::CommandPreparedStatementUpdate(update) => {
-                let handle = StatementHandle::decode_for(self.owner(), &update.prepared_statement_handle)?;
+                let mut handle = StatementHandle::decode_for(self.owner(), &update.prepared_statement_handle)?;
+                self.join_transaction(&mut handle);
                 // JDBC and Go drivers send the rows along with the update instead of binding them first.
-                let handle = bind(&self.statements, handle, first, messages).await?;
+                let handle = self.bind(handle, first, messages).await?;
                 self.statements.update(handle, self.request()).await.map(updated)
             }
             Command::CommandStatementIngest(command) => {
-                let transaction = transaction(command.transaction_id.as_ref())?;
+                let transaction = self.transaction_of_ingestion(command.transaction_id.as_ref())?;
                 let rows = rows(first, until_end_marker(messages, &command.options)).await?;
                 let rows = with_layout(rows, &command.options)?;
                 self.statements.ingest(ingest(command, rows)?, transaction, self.request()).await.map(updated)
@@ -86,12 +86,25 @@ impl Call {
         let may_keep_first_handle = handle.parameters.is_none();
         // If this binding fails, the last one must not run in its place.
         self.forget_binding(given);
-        let bound = bind(&self.statements, handle, first, rest).await.and_then(|handle| self.encode(&handle));
+        let bound = self.bind(handle, first, rest).await.and_then(|handle| self.encode(&handle));
         let Some(id) = statement_id(given) else { return bound };
         if may_keep_first_handle {
             self.shared.bindings.remember(self.lease.session().id(), id, bound.clone());
         }
         Ok(with_statement_id(&bound?, id))
+    }
+
+    async fn bind(
+        &self,
+        handle: StatementHandle,
+        first: FlightData,
+        rest: Streaming<FlightData>,
+    ) -> Result<StatementHandle> {
+        let Some(mut parameters) = read_rows(first, rest).await? else { return Ok(handle) };
+        if self.driver.is_java() {
+            parameters = jdbc::with_integers(&parameters, &handle)?;
+        }
+        self.statements.bind_in_session(handle, &parameters)
     }
 }
 
@@ -164,18 +177,6 @@ fn schema_to_decode(message: FlightData, real: &OnceLock<SchemaRef>) -> Result<F
 
 fn updated(rows: i64) -> (Bytes, i64) {
     (DoPutUpdateResult { record_count: rows }.encode_to_vec().into(), rows)
-}
-
-async fn bind(
-    statements: &Statements,
-    handle: StatementHandle,
-    first: FlightData,
-    rest: Streaming<FlightData>,
-) -> Result<StatementHandle> {
-    match read_rows(first, rest).await? {
-        Some(parameters) => statements.bind_in_session(handle, &parameters),
-        None => Ok(handle),
-    }
 }
 
 /// All rows of a stream as one batch; `None` if it carries no schema.

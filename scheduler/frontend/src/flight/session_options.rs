@@ -1,7 +1,7 @@
 //! The actions on sessions, with the messages of Flight.proto that arrow-flight lacks.
 use std::collections::BTreeMap;
 
-use ancho_core::error::{Error, ErrorKind, Result};
+use ancho_core::error::{Condition, Error, ErrorKind, Result};
 use prost::{Message, Oneof};
 
 use super::call::Call;
@@ -78,6 +78,10 @@ impl Call {
                 continue;
             };
             if let Err(error) = self.set_option(&name, value.value).await {
+                // A code could not name the remedy.
+                if error.has_condition(Condition::WrongState) {
+                    return Err(error);
+                }
                 let is_bad = matches!(error.kind, ErrorKind::Invalid | ErrorKind::NotFound | ErrorKind::Unsupported);
                 errors.insert(given, if is_bad { INVALID_VALUE } else { CANNOT_BE_SET });
             }

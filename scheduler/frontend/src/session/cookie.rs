@@ -12,11 +12,19 @@ use super::settings::Settings;
 /// The name that the Flight specification suggests.
 pub const COOKIE_NAME: &str = "arrow_flight_session_id";
 
+/// The `set-cookie` header that finds out whether a client returns cookies, without giving it a session.
+pub(super) const PROBE: &str = "ancho_cookies=1; Path=/";
+const PROBE_NAME: &str = "ancho_cookies";
+
 /// What a cookie says.
 pub(super) struct Cookie {
     pub key: Uuid,
     pub version: u64,
     pub settings: Settings,
+    /// The ID of the session that has the client's temporary tables or advisory locks.
+    pub holder: Option<String>,
+    /// As [`Session::transaction`](super::Session::transaction).
+    pub transaction: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -30,22 +38,35 @@ struct Wire {
     version: u64,
     #[prost(btree_map = "string, string", tag = "4")]
     settings: BTreeMap<String, String>,
+    #[prost(string, optional, tag = "5")]
+    holder: Option<String>,
+    #[prost(string, optional, tag = "6")]
+    transaction: Option<String>,
 }
 
 fn digest(owner: &str) -> Vec<u8> {
     Sha256::digest(owner.as_bytes())[..16].to_vec()
 }
 
+fn pairs(headers: &HeaderMap) -> impl Iterator<Item = (&str, &str)> {
+    let lines = headers.get_all(header::COOKIE).into_iter().filter_map(|line| line.to_str().ok());
+    lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='))
+}
+
+/// Whether a request has any cookie that a scheduler gave its client.
+pub(super) fn are_returned(headers: &HeaderMap) -> bool {
+    pairs(headers).any(|(name, _)| name == COOKIE_NAME || name == PROBE_NAME)
+}
+
 impl Cookie {
     /// The cookie of a request, if it is valid and was issued to this owner.
     pub(super) fn of(headers: &HeaderMap, owner: &str) -> Option<Self> {
-        let lines = headers.get_all(header::COOKIE).into_iter().filter_map(|line| line.to_str().ok());
-        let mut pairs = lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
-        let (_, value) = pairs.find(|(name, _)| *name == COOKIE_NAME)?;
+        let (_, value) = pairs(headers).find(|(name, _)| *name == COOKIE_NAME)?;
         let bytes = URL_SAFE_NO_PAD.decode(value.trim_matches('"')).ok()?;
         let wire = Wire::decode(bytes.as_slice()).ok().filter(|wire| wire.owner == digest(owner))?;
         let settings = Settings::restored(&wire.settings).ok()?;
-        Some(Self { key: Uuid::from_slice(&wire.key).ok()?, version: wire.version, settings })
+        let key = Uuid::from_slice(&wire.key).ok()?;
+        Some(Self { key, version: wire.version, settings, holder: wire.holder, transaction: wire.transaction })
     }
 
     /// The value of `set-cookie`.
@@ -55,6 +76,8 @@ impl Cookie {
             owner: digest(owner),
             version: self.version,
             settings: self.settings.changed(),
+            holder: self.holder.clone(),
+            transaction: self.transaction.clone(),
         };
         let value = URL_SAFE_NO_PAD.encode(wire.encode_to_vec());
         let secure = if secure { "; Secure" } else { "" };

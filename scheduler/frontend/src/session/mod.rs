@@ -1,11 +1,12 @@
 //! Sessions: the settings that a client keeps between statements.
 //!
-//! A Flight SQL session belongs to the connection and the user, because most drivers keep no cookies. A client that
-//! returns the session cookie is recognized by that instead. HTTP requests and proxied calls have only the cookie,
+//! A Flight SQL session belongs to the connection and the user, until its client
+//! returns the session cookie and is recognized by that. HTTP requests and proxied calls have only the cookie,
 //! because their connection may carry other clients' requests. The cookie holds the settings too, so they survive a
 //! change of scheduler.
 pub mod activity;
 pub mod commands;
+mod continuity;
 mod cookie;
 mod drawn;
 mod isolation;

@@ -13,7 +13,10 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::{cookie::Cookie, state::Session};
+use super::{
+    cookie::{self, Cookie},
+    state::Session,
+};
 
 /// Most sessions of one scheduler.
 const MAX_SESSIONS: usize = 10_000;
@@ -46,6 +49,7 @@ pub struct Lease {
     /// The version that the client knows, or that the session had when the request began.
     known_version: u64,
     was_closed: bool,
+    returns_cookies: bool,
     /// The session was made for this request, and is kept only if the request changes it.
     is_transient: bool,
 }
@@ -76,7 +80,8 @@ impl Sessions {
         let mut table = self.0.lock();
         let was_closed = cookie.as_ref().is_some_and(|c| table.closed.iter().any(|(k, o)| *k == c.key && o == owner));
         let cookie = cookie.filter(|_| !was_closed);
-        let cookie_version = cookie.as_ref().map(|cookie| cookie.version);
+        let returns_cookies = cookie::are_returned(headers);
+        let cookie_version = cookie.as_ref().map(|cookie| cookie.version).or(returns_cookies.then_some(0));
         let (session, is_transient) = match (cookie, connection) {
             (Some(cookie), _) => self.of_cookie(&mut table, owner, cookie),
             (None, Some(connection)) => self.of_connection(&mut table, owner, connection),
@@ -88,7 +93,15 @@ impl Sessions {
             state.last_used = Instant::now();
             cookie_version.unwrap_or(state.version)
         };
-        Lease { sessions: self.clone(), session, owner: owner.to_owned(), known_version, was_closed, is_transient }
+        Lease {
+            sessions: self.clone(),
+            session,
+            owner: owner.to_owned(),
+            known_version,
+            was_closed,
+            returns_cookies,
+            is_transient,
+        }
     }
 
     /// The session, and whether it is transient.
@@ -101,8 +114,7 @@ impl Sessions {
             table.by_connection.remove(&(connection, owner.to_owned()));
         }
         if cookie.version > state.version {
-            state.version = cookie.version;
-            state.settings = cookie.settings;
+            state.restore(session.id(), cookie);
         }
         drop(state);
         (session, !is_kept)
@@ -231,8 +243,24 @@ impl Lease {
         if state.version == self.known_version {
             return None;
         }
-        let cookie = Cookie { key: self.session.key(), version: state.version, settings: state.settings.clone() };
-        Some(cookie.header(&self.owner, secure))
+        Some(state.cookie(&self.session).header(&self.owner, secure))
+    }
+
+    /// Whether the request shows that its client keeps cookies.
+    pub(crate) fn returns_cookies(&self) -> bool {
+        self.returns_cookies
+    }
+
+    /// As [`Self::set_cookie`], or else a cookie that the client can show this with.
+    pub(crate) fn set_cookie_or_probe(&self) -> Option<String> {
+        self.set_cookie(false).or_else(|| (!self.returns_cookies).then(|| cookie::PROBE.to_owned()))
+    }
+
+    /// Notes the transaction that the client's driver is in, unless its next request cannot find the session.
+    pub(crate) fn set_transaction(&self, id: &str) {
+        if self.returns_cookies || !self.is_transient {
+            self.session.set_transaction(id);
+        }
     }
 
     /// The `set-cookie` header of the response to a request that closed its session.

@@ -16,6 +16,7 @@ use uuid::Uuid;
 
 use super::{
     activity::Activity,
+    continuity::Continuity,
     prepared::NamedStatement,
     settings::{Settings, stored_as},
 };
@@ -66,6 +67,14 @@ pub(super) struct State {
     pub refused: bool,
     /// Set on the PostgreSQL port.
     pub activity: Option<Activity>,
+    pub continuity: Continuity,
+}
+
+impl State {
+    /// Makes the client's cookie out of date.
+    pub(super) fn note_change(&mut self) {
+        self.version = self.version.saturating_add(1);
+    }
 }
 
 impl Default for Session {
@@ -87,6 +96,7 @@ impl Session {
             has_resources: false,
             refused: false,
             activity: None,
+            continuity: Continuity::default(),
         };
         let id = Uuid::new_v4().simple().to_string();
         let (ended, terminated) = (CancellationToken::new(), OnceLock::new());
@@ -147,12 +157,19 @@ impl Session {
     /// Changes a setting; without a value, to its default.
     ///
     /// # Errors
-    /// As [`Settings::set`]; `Exhausted` if the scheduler has no room for the session.
+    /// As [`Settings::set`]; `Exhausted` if the scheduler has no room for the session; `Invalid` if a reconnect
+    /// would undo the change in silence.
     pub fn set(&self, name: &str, value: Option<&str>) -> Result<()> {
         let key = Settings::key(name)?;
         let stored = stored_as(&key);
         let default = self.state().defaults.get(stored).cloned();
-        if value.is_some() { self.store(name, value) } else { self.store(stored, default.as_deref()) }
+        let (name, value) = if value.is_some() { (name, value) } else { (stored, default.as_deref()) };
+        self.check_lasts(&format!("the change of {key}"), || {
+            let (before, mut after) = (self.settings(), self.settings());
+            after.set(name, value)?;
+            Ok(after != before)
+        })?;
+        self.store(name, value)
     }
 
     /// Makes the current settings those that `RESET` returns to.
@@ -177,7 +194,7 @@ impl Session {
             return Err(Error::unsupported("idle_session_timeout is supported only on the PostgreSQL port"));
         }
         state.settings = changed;
-        state.version = state.version.saturating_add(1);
+        state.note_change();
         Ok(())
     }
 
@@ -188,7 +205,7 @@ impl Session {
         let mut state = self.state();
         if !state.has_resources {
             state.has_resources = true;
-            state.version = state.version.saturating_add(1);
+            state.note_change();
         }
         self.0.ended.child_token()
     }

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 
 use ancho_core::{error::Result, limits::too_large};
 
-use super::Session;
+use super::{Session, continuity::Uncommitted};
 
 const MAX_CHANGES: usize = 10_000;
 
@@ -20,7 +20,7 @@ pub struct SettingsLog(Vec<Change>);
 
 #[derive(Debug)]
 struct Change {
-    session: Session,
+    uncommitted: Uncommitted,
     name: String,
     before: Option<String>,
     is_local: bool,
@@ -36,10 +36,11 @@ impl SettingsLog {
             return Err(too_large(format!("a transaction may change settings {MAX_CHANGES} times")));
         }
         let stored = super::settings::stored_as(name);
-        let before = session.settings().changed().remove(stored);
+        let settings = session.settings();
+        let before = settings.changed().remove(stored);
         session.set(name, value)?;
         let (name, is_local) = (stored.to_owned(), lasts == Lasts::UntilEnd);
-        self.0.push(Change { session: session.clone(), name, before, is_local });
+        self.0.push(Change { uncommitted: Uncommitted::new(session, settings), name, before, is_local });
         Ok(())
     }
 
@@ -68,6 +69,6 @@ impl SettingsLog {
 impl Change {
     fn undo(&self) {
         // The session had this value before.
-        let _ = self.session.store(&self.name, self.before.as_deref());
+        let _ = self.uncommitted.0.store(&self.name, self.before.as_deref());
     }
 }

@@ -57,7 +57,9 @@ fn router(double: Arc<Double>) -> axum::Router {
 
 async fn client(addr: SocketAddr) -> Client {
     let channel = Channel::from_shared(format!("http://{addr}")).unwrap().connect().await.unwrap();
-    Client::new_from_inner(FlightServiceClient::new(channel))
+    let mut client = Client::new_from_inner(FlightServiceClient::new(channel));
+    client.set_header(ancho_core::rpc::SESSION_HEADER, ancho_core::rpc::CONNECTION_SESSION);
+    client
 }
 
 /// Fetches what an info announces; checks that schema and address are as they should be.

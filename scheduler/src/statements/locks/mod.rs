@@ -43,6 +43,9 @@ impl StatementContext {
     async fn take_lock(&self, wanted: Wanted, scope: Scope, waits: bool) -> Result<Taken> {
         let no_session = || Error::unsupported("locks need a session, and this statement has none");
         let session = self.lock_owner().ok_or_else(no_session)?;
+        if matches!(scope, Scope::Session) {
+            session.hold("an advisory lock")?;
+        }
         let entry = self.registry.local.of_request(&self.request);
         let (grant, taken) = if let Some(grant) = self.locks.held(&session, wanted) {
             (grant, Taken::Before)

@@ -148,6 +148,13 @@ impl Verb {
         TABLE[self as usize].1
     }
 
+    /// Whether, run as an update, it may change rows, objects or users.
+    pub fn writes(self) -> bool {
+        use Verb::{Analyze, Kill, Lock, Release, Rollback, Savepoint, Unlisten};
+        self.group() != Group::Setting
+            && !matches!(self, Savepoint | Release | Rollback | Unlisten | Kill | Analyze | Lock)
+    }
+
     /// In upper case, separated by spaces.
     pub fn keywords(self) -> &'static str {
         TABLE[self as usize].2

@@ -2,6 +2,7 @@
 use ancho_core::error::ErrorKind;
 
 use super::*;
+use crate::session::undo::{Lasts, SettingsLog};
 
 fn connection() -> Connection {
     Connection::new(([127, 0, 0, 1], 1).into(), false)
@@ -16,6 +17,10 @@ fn header(name: &'static str, value: &str) -> HeaderMap {
 /// Sets the application name, and gives the headers of a client that keeps the cookie.
 fn name(lease: Lease, name: &str) -> HeaderMap {
     lease.session().set("application_name", Some(name)).unwrap();
+    cookie(&lease)
+}
+
+fn cookie(lease: &Lease) -> HeaderMap {
     let cookie = lease.set_cookie(false).unwrap();
     header("cookie", &format!("other=1; {}", cookie.split(';').next().unwrap()))
 }
@@ -53,6 +58,37 @@ async fn the_cookie_carries_settings_between_schedulers_until_it_is_closed() {
     let after = a.lease("", &second, None);
     assert!(after.was_closed());
     assert_eq!(name_of(after), "");
+}
+
+#[tokio::test]
+async fn a_lost_temporary_table_fails_one_statement() {
+    let (a, b) = (Sessions::default(), Sessions::default());
+    let holder = a.lease("", &HeaderMap::new(), None);
+    holder.session().hold("a table").unwrap();
+    let first = cookie(&holder);
+    drop(holder);
+    a.lease("", &first, None).session().check_whole(true).unwrap();
+
+    let other = b.lease("", &first, None);
+    for is_reported in [false, true] {
+        assert_eq!(other.session().check_whole(is_reported).unwrap_err().kind, ErrorKind::Invalid);
+    }
+    other.session().check_whole(true).unwrap();
+    // Back at the scheduler that has the table, the cookie names it again.
+    let back = a.lease("", &cookie(&other), None);
+    back.session().check_whole(true).unwrap();
+    assert!(b.lease("", &cookie(&back), None).session().check_whole(true).is_err());
+}
+
+#[tokio::test]
+async fn the_cookie_has_only_committed_settings() {
+    let (lease, mut log) = (Sessions::default().lease("", &HeaderMap::new(), None), SettingsLog::default());
+    let elsewhere = || name_of(Sessions::default().lease("", &cookie(&lease), None));
+    log.set(lease.session(), "application_name", Some("x"), Lasts::IfCommitted).unwrap();
+    log.set(lease.session(), "application_name", Some("y"), Lasts::UntilEnd).unwrap();
+    assert_eq!(elsewhere(), "");
+    log.commit();
+    assert_eq!(elsewhere(), "x");
 }
 
 #[tokio::test]
