@@ -124,6 +124,12 @@ impl ReadSet {
         self.record(table, &Scan { partitions: &partitions, projection: None, filters: &[], is_in_utc: true });
     }
 
+    /// Counts the definition of a table as read, and none of its rows.
+    pub fn record_definition(&self, table: &Arc<Table>) {
+        let (none, filters) = (Vec::new(), [datafusion::logical_expr::lit(false)]);
+        self.record(table, &Scan { partitions: &[], projection: Some(&none), filters: &filters, is_in_utc: true });
+    }
+
     pub(crate) fn record_view(&self, view: &View) {
         self.views.lock().insert(ViewRead::of(view));
     }

@@ -198,6 +198,9 @@ impl ClusterState {
         if let Some(name) = new_names.find(|name| self.table_of_index(&table.name.schema, name).is_some()) {
             return Err(Error::already_exists(format!("index {name} already exists")).naming(&name));
         }
+        if column.is_none() {
+            self.check_stays_unique(table, &constraints)?;
+        }
         let mut stored = BTreeMap::new();
         constraints.store(&mut stored)?;
         let alters_column = column.is_some();

@@ -116,6 +116,7 @@ impl Definitions {
     pub(super) fn since(&self) -> ClusterVersion {
         // No wildcard: the author of a new step has to decide.
         let since = |step: &Step| match step {
+            Step::ForeignKey { key: Some(ForeignKey { is_enforced: true, .. }), .. } => ClusterVersion::V5,
             Step::Create { .. }
             | Step::Rebuild { .. }
             | Step::ForeignKey { .. }
@@ -285,6 +286,7 @@ impl ClusterState {
             }
         }
         next.settle_swaps(self, &definitions.steps, now_ms).map_err(|error| conflict(&error.message))?;
+        next.fence_linked_tables(self, &definitions.steps);
         if definitions.steps.iter().any(|step| self.lacks_object_for(step, &next)) {
             return Err(conflict("a sequence or type that a table uses was dropped"));
         }

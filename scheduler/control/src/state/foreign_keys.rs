@@ -1,16 +1,21 @@
-//! Foreign keys. They are stored for tools that read the catalog, and never enforced.
-use std::sync::Arc;
+//! Foreign keys. The scheduler that runs a write enforces them. A change of an enforced key raises the schema version of
+//! both tables, so a write that was checked against the former keys cannot commit.
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_core::{
     alter::ColumnChange,
     error::{Condition, Error, Result},
     ids::TableId,
+    spec::settings::keeps_repeats,
 };
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterState, Table};
+use super::{ClusterState, ConstraintKind, Constraints, Table, definitions::Step};
 
 const MAX_PER_TABLE: usize = 200;
+
+/// Ends the options of a key that stored rows may violate.
+const NOT_VALID: &str = " NOT VALID";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForeignKey {
@@ -20,16 +25,217 @@ pub struct ForeignKey {
     pub referenced: Vec<String>,
     /// Clauses such as `ON DELETE CASCADE`, each after a space.
     pub options: String,
+    /// From cluster version 5 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_enforced: bool,
+}
+
+/// What becomes of the rows that reference a row which is deleted, or whose key changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyAction {
+    NoAction,
+    Restrict,
+    Cascade,
+    SetNull,
+    SetDefault,
+}
+
+impl KeyAction {
+    #[must_use]
+    pub fn sql(self) -> &'static str {
+        match self {
+            Self::NoAction => "NO ACTION",
+            Self::Restrict => "RESTRICT",
+            Self::Cascade => "CASCADE",
+            Self::SetNull => "SET NULL",
+            Self::SetDefault => "SET DEFAULT",
+        }
+    }
+}
+
+/// An enforced foreign key with its tables.
+#[derive(Debug, Clone, Copy)]
+pub struct Link<'a> {
+    pub name: &'a str,
+    pub key: &'a ForeignKey,
+    pub child: &'a Arc<Table>,
+    pub parent: &'a Arc<Table>,
 }
 
 impl ForeignKey {
     #[must_use]
+    pub fn on_delete(&self) -> KeyAction {
+        self.action("DELETE")
+    }
+
+    #[must_use]
+    pub fn on_update(&self) -> KeyAction {
+        self.action("UPDATE")
+    }
+
+    fn action(&self, event: &str) -> KeyAction {
+        let is_declared = |action: &KeyAction| self.options.contains(&format!("ON {event} {}", action.sql()));
+        let actions = [KeyAction::Restrict, KeyAction::Cascade, KeyAction::SetNull, KeyAction::SetDefault];
+        actions.into_iter().find(is_declared).unwrap_or(KeyAction::NoAction)
+    }
+
+    /// Whether its columns must be NULL all together, or not at all.
+    #[must_use]
+    pub fn matches_full(&self) -> bool {
+        self.options.contains("MATCH FULL")
+    }
+
+    #[must_use]
     pub fn is_deferrable(&self) -> bool {
-        self.options.replace("NOT DEFERRABLE", "").contains("DEFERRABLE") || self.options.contains("INITIALLY DEFERRED")
+        self.options.replace("NOT DEFERRABLE", "").contains("DEFERRABLE") || self.is_initially_deferred()
+    }
+
+    #[must_use]
+    pub fn is_initially_deferred(&self) -> bool {
+        self.options.contains("INITIALLY DEFERRED")
+    }
+
+    /// Whether all stored rows are known to satisfy it.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        self.is_enforced && !self.options.ends_with(NOT_VALID)
+    }
+
+    /// Its options as `CREATE TABLE` takes them.
+    #[must_use]
+    pub fn clauses(&self) -> &str {
+        self.options.trim_end_matches(NOT_VALID)
+    }
+
+    /// The same without `NOT VALID`, or with it.
+    #[must_use]
+    pub fn with_validity(&self, is_valid: bool) -> Self {
+        Self { options: format!("{}{}", self.clauses(), if is_valid { "" } else { NOT_VALID }), ..self.clone() }
+    }
+
+    /// The same with other clauses of deferral.
+    #[must_use]
+    pub fn with_deferral(&self, deferral: &str) -> Self {
+        let endings = [" INITIALLY DEFERRED", " INITIALLY IMMEDIATE", " NOT DEFERRABLE", " DEFERRABLE"];
+        let actions = endings.into_iter().fold(self.clauses(), |rest, ending| rest.trim_end_matches(ending));
+        let options = format!("{actions} {deferral}").trim_end().to_owned();
+        Self { options, ..self.clone() }.with_validity(!self.options.ends_with(NOT_VALID))
+    }
+
+    /// Whether it references just these columns, in any order.
+    #[must_use]
+    pub fn references(&self, columns: &[String]) -> bool {
+        columns.len() == self.referenced.len() && columns.iter().all(|column| self.referenced.contains(column))
+    }
+
+    /// Whether the columns that it references are unique in a table with these constraints.
+    fn finds_one_row(&self, parent: &Table, constraints: &Constraints) -> bool {
+        let mut unique = constraints.named.values().filter(|own| own.kind() == ConstraintKind::Unique && own.validated);
+        (self.references(&parent.primary_key) && !keeps_repeats(&parent.params))
+            || unique.any(|own| self.references(&own.columns))
     }
 }
 
+impl Link<'_> {
+    /// The refusal to take away `what` the key needs.
+    #[must_use]
+    pub fn depends_on(&self, what: &str, remedy: &str) -> Error {
+        let text = format!("foreign key {} of table {} depends on {what}; {remedy}", self.name, self.child.name);
+        Error::invalid(text).with(Condition::HasDependents)
+    }
+}
+
+/// Refuses a key that could not be enforced.
+fn check_enforceable(name: &str, key: &ForeignKey, child: &Table, parent: &Table) -> Result<()> {
+    // Refreshes, retention and restarts remove their rows without a statement.
+    if let Some(table) = [child, parent].into_iter().find(|table| table.dataset.is_some() || table.is_in_memory()) {
+        return Err(Error::unsupported(format!(
+            "foreign key {name} cannot be enforced, since {} is a dataset, a materialized view or in memory; declare it \
+             NOT ENFORCED",
+            table.name
+        )));
+    }
+    if key.finds_one_row(parent, &parent.constraints()?) {
+        return Ok(());
+    }
+    let text = format!(
+        "foreign key {name}: table {} has no primary key or unique constraint on ({}); add one, or declare the foreign \
+         key NOT ENFORCED",
+        parent.name,
+        key.referenced.join(", ")
+    );
+    Err(Error::invalid(text).with(Condition::BadForeignKey))
+}
+
 impl ClusterState {
+    /// The enforced keys that a table has, or that reference it.
+    pub fn links(&self, table: TableId) -> impl Iterator<Item = Link<'_>> {
+        self.objects.foreign_keys.iter().flat_map(move |(child, keys)| {
+            let linked = keys.iter().filter(move |(_, key)| key.is_enforced && (*child == table || key.table == table));
+            linked.filter_map(move |(name, _)| self.link(*child, name))
+        })
+    }
+
+    /// The enforced keys that reference a table, its own included.
+    pub fn links_to(&self, parent: TableId) -> impl Iterator<Item = Link<'_>> {
+        self.links(parent).filter(move |link| link.parent.id == parent)
+    }
+
+    /// A key of a table, if it is enforced.
+    #[must_use]
+    pub fn link(&self, child: TableId, name: &str) -> Option<Link<'_>> {
+        let (name, key) = self.objects.foreign_keys.get(&child)?.get_key_value(name)?;
+        let (child, parent) = (self.existing_table(child).ok()?, self.existing_table(key.table).ok()?);
+        key.is_enforced.then_some(Link { name, key, child, parent })
+    }
+
+    /// Refuses constraints under which a referenced row would no longer be unique.
+    pub(super) fn check_stays_unique(&self, table: &Table, constraints: &Constraints) -> Result<()> {
+        let before = table.constraints()?;
+        let loses =
+            |link: &Link<'_>| link.key.finds_one_row(table, &before) && !link.key.finds_one_row(table, constraints);
+        let dependent = self.links_to(table.id).find(loses);
+        dependent.map_or(Ok(()), |link| Err(link.depends_on("this unique index", "drop the foreign key first")))
+    }
+
+    /// Raises the schema versions of the tables whose enforced keys the steps have changed since `before`.
+    pub(super) fn fence_linked_tables(&mut self, before: &Self, steps: &[Step]) {
+        let mut tables = BTreeSet::new();
+        for step in steps {
+            let Step::ForeignKey { table, name, .. } = step else { continue };
+            let enforced = |state: &Self| state.link(*table, name).map(|link| link.key.with_validity(true));
+            let (former, now) = (enforced(before), enforced(self));
+            if former != now {
+                tables.extend(former.iter().chain(&now).flat_map(|key| [*table, key.table]));
+            }
+        }
+        for id in tables {
+            if let Some(table) = self.tables.get_mut(&id).filter(|table| !table.is_dropped()) {
+                Arc::make_mut(table).schema_version += 1;
+            }
+        }
+    }
+
+    /// Nothing checks a dropped table, so it comes back with keys that are not enforced.
+    pub(super) fn stop_enforcing(&mut self, dropped: TableId) {
+        if self.links(dropped).next().is_some() {
+            self.retain_foreign_keys(|table, _, key| {
+                key.is_enforced &= table != dropped && key.table != dropped;
+                true
+            });
+        }
+    }
+
+    /// Marks the enforced keys as `NOT VALID` whose parents may have lost rows.
+    pub(super) fn invalidate_foreign_keys(&mut self, has_lost: impl Fn(TableId) -> bool) {
+        self.retain_foreign_keys(|_, _, key| {
+            if key.is_enforced && has_lost(key.table) {
+                *key = key.with_validity(false);
+            }
+            true
+        });
+    }
+
     /// The foreign keys of a table, each with its name and the referenced table.
     pub fn foreign_keys(&self, table: TableId) -> impl Iterator<Item = (&String, &ForeignKey, &Arc<Table>)> {
         let keys = self.objects.foreign_keys.get(&table).into_iter().flatten();
@@ -55,6 +261,9 @@ impl ClusterState {
         }
         if self.foreign_keys(id).count() >= MAX_PER_TABLE {
             return Err(Error::invalid(format!("a table may have {MAX_PER_TABLE} foreign keys")));
+        }
+        if key.is_enforced {
+            check_enforceable(&name, &key, table, self.existing_table(key.table)?)?;
         }
         self.objects_mut().foreign_keys.entry(id).or_default().insert(name, key);
         Ok(())

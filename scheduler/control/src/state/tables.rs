@@ -244,6 +244,14 @@ impl ClusterState {
                 ))
                 .naming(&new.name));
             }
+            // A copy takes over the keys of its original.
+            if let Some(link) = self.links_to(id).find(|link| link.child.id != id)
+                && !new.params.contains_key(super::swap::COPY_OF)
+            {
+                return Err(
+                    link.depends_on(&format!("table {}", new.name), "drop the key first, or use INSERT OVERWRITE")
+                );
+            }
             if new.loading {
                 replaces = Some(id);
             } else {
@@ -522,6 +530,7 @@ impl ClusterState {
         });
         // Without its outbox, a dataset would keep rows that its source never gets.
         self.forget_source_position(table.name.outbox_owner().unwrap_or(table.id));
+        self.invalidate_foreign_keys(|parent| parent == table.id);
         self.tables.insert(table.id, table);
         for id in discarded {
             // What a snapshot has of it is of another past than the new one's.

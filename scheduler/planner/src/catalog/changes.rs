@@ -149,6 +149,25 @@ impl TableChanges {
         })
     }
 
+    /// What the session's transaction has staged in a table, which are about so many `rows`; `None` if nothing.
+    ///
+    /// # Errors
+    /// `Unavailable` while an owner does not serve.
+    pub fn staged(session: &SessionState, table: &Arc<Table>, rows: u64) -> Result<Option<Self>> {
+        let topology = session.config().get_extension::<Topology>();
+        let topology = topology.ok_or_else(|| Error::internal("changes are planned outside a query"))?;
+        let written: Vec<&Partition> = topology.staged.keys().filter_map(|id| table.partitions.get(id)).collect();
+        if written.is_empty() {
+            return Ok(None);
+        }
+        let with_version = |placed: PlacedPartition| {
+            let version = placed.scan.version;
+            (placed, version)
+        };
+        let changed = topology.place(table, &written, true)?.into_iter().map(with_version).collect();
+        Ok(Some(Self(Arc::new(Between { table: Arc::clone(table), former: Arc::clone(table), changed, rows }))))
+    }
+
     async fn between(
         topology: &Topology,
         table: &Arc<Table>,
@@ -220,12 +239,20 @@ impl TableChanges {
     /// # Errors
     /// The scan has other columns than the table.
     pub(crate) fn changed_rows(&self, scan: &TableScan) -> DfResult<LogicalPlan> {
-        let table = &self.0.table;
         let columns = scan.projection.clone().unwrap_or_else(|| (0..scan.source.schema().fields().len()).collect());
+        self.of_columns(columns)?.alias(scan.table_name.clone())?.build()
+    }
+
+    /// The same for these columns.
+    ///
+    /// # Errors
+    /// The table has no such column.
+    pub fn of_columns(&self, columns: Vec<usize>) -> DfResult<LogicalPlanBuilder> {
+        let table = &self.0.table;
         let name = format!("{}@{}.changes{columns:?}", table.name, table.id);
         let schema = with_weight(&unmarked(Arc::new(table.schema.0.project(&columns)?)));
         let rows = provider_as_source(Arc::new(ChangedRows { between: Arc::clone(&self.0), columns, schema }));
-        LogicalPlanBuilder::scan(TableReference::bare(name), rows, None)?.alias(scan.table_name.clone())?.build()
+        LogicalPlanBuilder::scan(TableReference::bare(name), rows, None)
     }
 }
 

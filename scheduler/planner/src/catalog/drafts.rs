@@ -38,6 +38,14 @@ pub fn provider(state: &ClusterState, table: &Arc<Table>) -> Result<Arc<dyn Tabl
     showing(state, table, Shown::All)
 }
 
+/// The same, followed by the IDs of the rows.
+///
+/// # Errors
+/// As [`provider`].
+pub fn with_row_ids(state: &ClusterState, table: &Arc<Table>) -> Result<Arc<dyn TableProvider>> {
+    showing(state, table, Shown::WithRowIds)
+}
+
 pub(super) fn showing(state: &ClusterState, table: &Arc<Table>, shown: Shown) -> Result<Arc<dyn TableProvider>> {
     let stored = state.draft(table.id).map_or_else(|| Arc::clone(table), |draft| Arc::new(draft.staged(table)));
     let draft = state.draft(table.id).filter(|draft| !draft.keeps_columns());

@@ -111,7 +111,13 @@ impl StatementContext {
         let name = declared.name.as_ref().map_or_else(|| default_name(&state, &table, &columns), folded);
         check_name(&name)?;
         let validity = if not_valid { NOT_VALID } else { "" };
-        let key = Some(ForeignKey { columns, table: target.id, referenced, options: options(declared) + validity });
+        let key = Some(ForeignKey {
+            columns,
+            table: target.id,
+            referenced,
+            options: options(declared) + validity,
+            is_enforced: false,
+        });
         self.defer(Step::ForeignKey { table: table.id, name: name.clone(), key }).await.map_err(|error| {
             let own = wrong_column(&declared.columns, &table.schema.0);
             match own.or_else(|| wrong_column(&declared.referred_columns, &target.schema.0)) {

@@ -134,6 +134,7 @@ impl ClusterState {
         }
         let Some(table) = self.tables.get(&id).cloned() else { return };
         self.forget_relayout(id);
+        self.stop_enforcing(id);
         let retention = self.undo_retention(&table);
         let is_kept = table.dataset.is_none() || table.is_sink() || (table.is_topic() && !table.is_in_memory());
         if retention.is_zero() || !is_kept || table.load.is_some() {

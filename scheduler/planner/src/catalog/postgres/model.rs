@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_control::state::{
-    Access, ClusterState, ForeignKey, IdentityKind, Owned, Sequence, TableName,
+    Access, ClusterState, ForeignKey, IdentityKind, KeyAction, Owned, Sequence, TableName,
     details::{Details, IndexForm},
     functions::Function,
     is_internal_schema,
@@ -317,31 +317,30 @@ pub(super) fn view_oid(name: &TableName) -> u32 {
     hashed_oid("view", schema, &name.table)
 }
 
-/// What a foreign key declares for `UPDATE` or `DELETE`, and its letter in `pg_constraint`.
-pub(super) fn action(key: &ForeignKey, event: &str) -> (&'static str, char) {
-    let mut actions = [("RESTRICT", 'r'), ("CASCADE", 'c'), ("SET NULL", 'n'), ("SET DEFAULT", 'd')].into_iter();
-    actions.find(|(action, _)| key.options.contains(&format!("ON {event} {action}"))).unwrap_or(("NO ACTION", 'a'))
-}
-
-/// Whether a foreign key is declared as deferrable, and whether as deferred.
-pub(super) fn deferral(key: &ForeignKey) -> (bool, bool) {
-    let is_deferred = key.options.contains("INITIALLY DEFERRED");
-    (is_deferred || (key.options.contains("DEFERRABLE") && !key.options.contains("NOT DEFERRABLE")), is_deferred)
+/// The letter of an action in `pg_constraint`.
+pub(super) fn letter(action: KeyAction) -> char {
+    match action {
+        KeyAction::NoAction => 'a',
+        KeyAction::Restrict => 'r',
+        KeyAction::Cascade => 'c',
+        KeyAction::SetNull => 'n',
+        KeyAction::SetDefault => 'd',
+    }
 }
 
 /// The clauses of a foreign key that differ from the defaults, in PostgreSQL's order.
 fn clauses(key: &ForeignKey) -> String {
-    let on =
-        |event: &str| Some(action(key, event)).filter(|own| own.1 != 'a').map(|own| format!(" ON {event} {}", own.0));
-    let written = |clause: &str| key.options.contains(clause).then(|| clause.to_owned());
-    let deferrable = deferral(key).0.then(|| " DEFERRABLE".to_owned());
+    let on = |event: &str, action: KeyAction| {
+        (action != KeyAction::NoAction).then(|| format!(" ON {event} {}", action.sql()))
+    };
+    let written = |holds: bool, clause: &str| holds.then(|| clause.to_owned());
     [
-        written(" MATCH FULL"),
-        on("UPDATE"),
-        on("DELETE"),
-        deferrable,
-        written(" INITIALLY DEFERRED"),
-        written(" NOT VALID"),
+        written(key.matches_full(), " MATCH FULL"),
+        on("UPDATE", key.on_update()),
+        on("DELETE", key.on_delete()),
+        written(key.is_deferrable(), " DEFERRABLE"),
+        written(key.is_initially_deferred(), " INITIALLY DEFERRED"),
+        written(!key.is_valid(), if key.is_enforced { " NOT VALID" } else { " NOT ENFORCED" }),
     ]
     .into_iter()
     .flatten()

@@ -179,13 +179,13 @@ impl Catalog {
             }
             let is_referenced = |other: &&Constraint| {
                 other.table == parent
-                    && other.columns == key.referenced
+                    && key.references(&other.columns)
                     && matches!(other.rule, Rule::PrimaryKey | Rule::Unique)
             };
             let index = self.constraints.values().find(is_referenced).map_or(0, |other| other.index);
-            let is_validated = !key.options.contains("NOT VALID");
+            let (is_validated, is_enforced) = (key.is_valid(), key.is_enforced);
             let (table, columns, rule) = (table_oid(table.id.0), key.columns.clone(), Rule::ForeignKey { parent, key });
-            self.add_constraint(Constraint { name, table, columns, index, is_validated, is_enforced: false, rule });
+            self.add_constraint(Constraint { name, table, columns, index, is_validated, is_enforced, rule });
         }
     }
 }

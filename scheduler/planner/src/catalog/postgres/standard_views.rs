@@ -4,7 +4,7 @@ use ancho_core::postgres::Base;
 
 use super::{
     PG_CATALOG, granted,
-    model::{Catalog, Column, Kind, Relation, Rule, action, deferral},
+    model::{Catalog, Column, Kind, Relation, Rule},
     pg_tables::COLLATIONS,
     provider::{Rows, row},
     roles,
@@ -140,8 +140,11 @@ fn of_constraints(view: &str, catalog: &Catalog, rows: &mut Rows) {
             Rule::Check(_) => ("CHECK", table, &constraint.columns),
             Rule::ForeignKey { parent, key } => ("FOREIGN KEY", &catalog.relations[parent].name, &key.referenced),
         };
-        let (is_deferrable, is_deferred) =
-            if let Rule::ForeignKey { key, .. } = &constraint.rule { deferral(key) } else { (false, false) };
+        let (is_deferrable, is_deferred) = if let Rule::ForeignKey { key, .. } = &constraint.rule {
+            (key.is_deferrable(), key.is_initially_deferred())
+        } else {
+            (false, false)
+        };
         match (view, &constraint.rule) {
             ("table_constraints", rule) => row!(rows, constraint_catalog: CATALOG, constraint_schema: schema,
                 constraint_name: name, table_catalog: CATALOG, table_schema: schema, table_name: &table.table,
@@ -154,9 +157,9 @@ fn of_constraints(view: &str, catalog: &Catalog, rows: &mut Rows) {
                 constraint_schema: schema, constraint_name: name, unique_constraint_catalog: CATALOG,
                 unique_constraint_schema: &used_table.schema,
                 unique_constraint_name: catalog.relations.get(&constraint.index).map(|index| &index.name.table),
-                match_option: if key.options.contains("MATCH FULL") { "FULL" } else { "NONE" },
-                update_rule: action(key, "UPDATE").0,
-                delete_rule: action(key, "DELETE").0),
+                match_option: if key.matches_full() { "FULL" } else { "NONE" },
+                update_rule: key.on_update().sql(),
+                delete_rule: key.on_delete().sql()),
             ("key_column_usage", Rule::PrimaryKey | Rule::Unique | Rule::ForeignKey { .. }) => {
                 for (at, column) in constraint.columns.iter().enumerate() {
                     row!(rows, constraint_catalog: CATALOG, constraint_schema: schema, constraint_name: name,
