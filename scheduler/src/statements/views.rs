@@ -12,6 +12,7 @@ use ancho_core::{
     text_types::MarkedType,
 };
 use ancho_frontend::caller::Caller;
+use ancho_planner::catalog::collations::OnlyDefining;
 use ancho_planner::catalog::{
     functions::bind_calls, names::Names, object_name, scope::Scope, time_zone, views::ViewQuery,
 };
@@ -123,7 +124,8 @@ impl CreateView {
             true => self.query.statement.clone(),
             false => ViewQuery::parse(&view.sql, &Names::View(&view))?.statement,
         };
-        let attempt = engine.announcing(state)?.with_extension(Arc::new(dialect));
+        let attempt =
+            engine.announcing(state)?.with_extension(Arc::new(dialect)).with_extension(Arc::new(OnlyDefining));
         let planning = futures::FutureExt::boxed(attempt.logical(statement, None));
         let plan = engine.caller().unless_gone(planning).await?;
         if !plan.get_parameter_names()?.is_empty() {

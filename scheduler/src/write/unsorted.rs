@@ -21,7 +21,7 @@ use super::target::in_columns;
 
 const COPIES: &str = "__ancho_copies";
 
-/// Fails with the sort's `failure` if `rows` repeat a key, since their order then decides which of them stays.
+/// Fails with the sort's `failure` if `rows` may repeat a key, since their order then decides which of them stays.
 pub(super) async fn check(
     attempt: &Attempt,
     (table, target): (&Table, &WriteTarget),
@@ -38,27 +38,16 @@ pub(super) async fn check(
         return Ok(());
     }
     match caller.unless_gone(attempt.collect(repeated_key(table, target, rows)?)).await {
-        Ok(found) => match found.iter().find(|batch| batch.num_rows() > 0) {
-            None => return Ok(()),
-            // A NULL stands for a value that is still to be generated.
-            Some(key) if key.columns().iter().any(|column| column.is_null(0)) => {}
-            Some(_) => return Err(failure.clone().context("the rows repeat a primary key, so they must be sorted")),
-        },
-        Err(counting) if is_too_large(&counting.error) => {}
-        Err(counting) => return Err(counting),
+        Ok(found) if found.iter().all(|batch| batch.num_rows() == 0) => Ok(()),
+        Err(counting) if !is_too_large(&counting.error) => Err(counting),
+        // Keys that are still to be generated are NULL, and count as repeated.
+        _ => Err(failure
+            .clone()
+            .context("the rows may repeat a primary key, so they must be sorted, or have no ORDER BY")),
     }
-    if !is_too_large(&failure.error) {
-        return Err(failure.clone());
-    }
-    caller.context().notices.warn(format!(
-        "the rows for table {} could not be sorted for lack of memory or disk, nor their keys be compared; of rows \
-         with the same primary key, any may have won",
-        target.table
-    ));
-    Ok(())
 }
 
-/// Only then may the rows be written unsorted. If other queries held the memory, the statement runs again.
+/// If other queries held the memory, the statement runs again.
 fn is_too_large(error: &Error) -> bool {
     error.kind == ErrorKind::Exhausted && !error.has_condition(Condition::MemoryContention)
 }

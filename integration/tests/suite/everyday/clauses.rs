@@ -84,12 +84,65 @@ const BINARY_NAMES: Steps = &[
     ("ALTER TABLE bytes ADD COLUMN d BINARY(16)", Err("the length of BINARY(16) is not supported")),
 ];
 
+const UNORDERED: Result<&str, &str> = Err("ordering by collation");
+
+/// In German, `b` sorts before `Z`.
+const COLLATIONS: Steps = &[
+    (r#"CREATE TABLE de (k INT PRIMARY KEY, s TEXT COLLATE "de_DE" UNIQUE, plain TEXT)"#, Ok("")),
+    ("INSERT INTO de VALUES (1, 'b', 'b'), (2, 'Z', 'Z')", Ok("")),
+    ("CREATE TABLE like_de (LIKE de)", Ok("")),
+    ("CREATE VIEW sorted AS SELECT k FROM de ORDER BY s LIMIT 1", Ok("")),
+    ("CREATE VIEW renamed AS SELECT s AS word FROM de", Ok("")),
+    ("SELECT k FROM de ORDER BY s", UNORDERED),
+    ("SELECT upper(s) || '!' AS loud FROM de ORDER BY 1", UNORDERED),
+    ("SELECT k FROM de WHERE s < 'c'", UNORDERED),
+    ("SELECT k FROM de WHERE s BETWEEN 'a' AND 'c'", UNORDERED),
+    ("SELECT k FROM de WHERE (s, k) > ('a', 0)", UNORDERED),
+    ("SELECT max(s) FROM de", UNORDERED),
+    ("SELECT min_by(k, s) FROM de", UNORDERED),
+    ("SELECT least(s, 'c') FROM de", UNORDERED),
+    ("SELECT string_agg(plain, ',' ORDER BY s) FROM de", UNORDERED),
+    ("SELECT rank() OVER (ORDER BY s) FROM de", UNORDERED),
+    ("SELECT array_agg(k ORDER BY s) OVER (ORDER BY k) FROM de", UNORDERED),
+    ("SELECT DISTINCT ON (k) k FROM de ORDER BY k, s", UNORDERED),
+    ("SELECT s, count(*) FROM de GROUP BY s ORDER BY s", UNORDERED),
+    ("SELECT plain FROM de UNION SELECT s FROM de ORDER BY 1", UNORDERED),
+    ("SELECT unnest(ARRAY[s]) AS element FROM de ORDER BY 1", UNORDERED),
+    ("SELECT 'c' > ALL (SELECT s FROM de)", UNORDERED),
+    ("SELECT k FROM de a WHERE EXISTS (SELECT 1 FROM de b WHERE b.plain < a.s)", UNORDERED),
+    ("SELECT * FROM sorted", UNORDERED),
+    ("SELECT word FROM renamed ORDER BY word", UNORDERED),
+    ("SELECT k FROM like_de ORDER BY s", UNORDERED),
+    ("DELETE FROM de WHERE s < 'c'", UNORDERED),
+    ("UPDATE de SET plain = NULL WHERE s < 'c'", UNORDERED),
+    (r#"SELECT k FROM de ORDER BY plain COLLATE "de_DE""#, Err("strings sort by their bytes")),
+    (r#"SELECT s FROM de ORDER BY s COLLATE "C" LIMIT 1"#, Ok("Z")),
+    (r#"SELECT s FROM de WHERE s < 'a' COLLATE "C""#, Ok("Z")),
+    (r#"SELECT max(word COLLATE "C") FROM renamed"#, Ok("b")),
+    ("SELECT s FROM de ORDER BY length(s), plain LIMIT 1", Ok("Z")),
+    ("SELECT max_by(s, k), count(DISTINCT s) FROM de WHERE s IN ('b', 'Z') AND s <> 'c'", Ok("Z,2")),
+    (r#"UPDATE de SET plain = NULL WHERE s COLLATE "C" < 'a' RETURNING k"#, Ok("2")),
+    (r#"ALTER TABLE de ALTER COLUMN s TYPE TEXT COLLATE "C""#, Ok("")),
+    ("SELECT * FROM sorted", Ok("2")),
+    ("SELECT max(s) FROM de", Ok("b")),
+    (r#"ALTER TABLE de ALTER COLUMN s TYPE TEXT COLLATE "de_DE""#, Ok("")),
+    ("SELECT max(s) FROM de", UNORDERED),
+];
+
 /// `t` has the row (1, 10).
 const REFUSED: &[(&str, ErrorKind)] = &[
     ("DROP TEMPORARY TABLE t", ErrorKind::NotFound),
     ("DROP TEMPORARY TABLE t CASCADE", ErrorKind::NotFound),
     ("DROP TEMPORARY TABLE public.t", ErrorKind::Unsupported),
     ("CREATE TABLE IF NOT EXISTS x (a TEXT COLLATE NOCASE)", ErrorKind::Unsupported),
+    ("CREATE UNIQUE INDEX ON kv (value COLLATE NOCASE)", ErrorKind::Unsupported),
+    ("CREATE TABLE x (k INT) WITH (replicas = 1) OPTIONS (spread = 'off')", ErrorKind::Unsupported),
+    ("CREATE TABLE x (k INT INVISIBLE)", ErrorKind::Unsupported),
+    ("CREATE TABLE x (price FLOAT(7, 2))", ErrorKind::Unsupported),
+    ("CREATE TEMP SCHEMA x", ErrorKind::Unsupported),
+    ("CREATE TEMP INDEX x ON t (n)", ErrorKind::Unsupported),
+    ("DROP TEMPORARY SCHEMA s CASCADE", ErrorKind::Unsupported),
+    ("DROP TABLE t ON other", ErrorKind::Unsupported),
     ("DELETE FROM t (2)", ErrorKind::Unsupported),
     ("WITH gone AS (DELETE FROM t RETURNING *) DELETE FROM t", ErrorKind::Unsupported),
     ("UPDATE t SET m.n = 0 FROM m", ErrorKind::Unsupported),
@@ -122,6 +175,7 @@ fn clauses_have_their_effect_or_are_refused() {
             ensure!(outcome.as_ref().is_err_and(|failure| failure.kind() == *kind), "{sql}: {outcome:?}");
         }
         check(&client, KEPT).await?;
+        check(&client, COLLATIONS).await?;
         ensure!(client.query("DELETE FROM s.t WHERE id = 2 RETURNING s.t.*").await?.rows() == 1);
         ensure!(client.query("SHOW FUNCTIONS LIKE 'it''s'").await?.rows() == 0);
         for sql in [

@@ -15,14 +15,7 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
         "CREATE OR REPLACE TABLE c (k INT, PRIMARY KEY (k) NOT ENFORCED)",
         "a primary key is always enforced; NOT ENFORCED",
     ),
-    ("CREATE OR REPLACE TABLE c (s TEXT COLLATE \"de_DE\")", "COLLATE \"de_DE\" on column s"),
     ("CREATE OR REPLACE TABLE c (k INT GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME public.c_k CACHE 5))", "CACHE 5"),
-    (
-        "CREATE OR REPLACE TABLE c (k INT) WITH (replicas = 2) OPTIONS (indexes = 'k')",
-        "each list of table options but the last",
-    ),
-    ("DROP TABLE IF EXISTS c ON other", "ON after DROP"),
-    ("CREATE TEMP SCHEMA IF NOT EXISTS x", "TEMP"),
     ("CREATE OR ALTER TABLE IF NOT EXISTS a (k INT)", "OR ALTER"),
     ("CREATE OR REPLACE VIEW v AS SELECT k FROM t WITH (NOLOCK)", "a table hint"),
     ("DROP VIEW IF EXISTS w PURGE", "PURGE"),
@@ -61,6 +54,7 @@ fn clients_are_told_what_had_no_effect() {
             }
         }
         for sql in [
+            "CREATE SCHEMA x",
             "DROP SCHEMA x PURGE",
             "CREATE TABLE IF NOT EXISTS t (s TEXT COLLATE NOCASE)",
             "SELECT * FROM v",

@@ -12,7 +12,7 @@ use datafusion::{
 };
 
 use super::{
-    functions,
+    collations, functions,
     guard::Guard,
     object_ids,
     policies::{self, Reached},
@@ -53,6 +53,11 @@ impl Catalog for Definitions {
 
     fn constant(&self, session: &SessionState, call: &Expr) -> Option<ScalarValue> {
         session_functions::keyed_value(call, session.config().get_extension::<Topology>()?.state.policy_settings())
+    }
+
+    fn has_collations(&self, session: &SessionState) -> bool {
+        let topology = session.config().get_extension::<Topology>();
+        topology.is_some_and(|own| own.state.tables.values().any(|table| !collations::declared(table).is_empty()))
     }
 
     fn enum_type(&self, session: &SessionState, name: &TableReference) -> Option<Labels> {

@@ -5,6 +5,7 @@ mod arrays;
 mod change_streams;
 pub mod changes;
 pub mod clustering;
+pub mod collations;
 mod column_zones;
 mod columns;
 mod comments;

@@ -38,7 +38,15 @@ const VECTORS: [&str; 4] = ["indkey", "indclass", "indcollation", "indoption"];
 pub(crate) fn rewrite(sql: &mut Statement) {
     let has_no_columns = matches!(sql, Statement::Query(query) if query.with.is_none()
         && matches!(query.body.as_ref(), SetExpr::Select(select) if select.from.is_empty()));
-    let mut forms = Forms { dialect: SqlDialect::parsing(), has_no_columns, reads_indexes: false, reads_names: false };
+    let defines_columns = matches!(sql, Statement::AlterTable(_))
+        || matches!(sql, Statement::CreateTable(create) if create.query.is_none());
+    let mut forms = Forms {
+        dialect: SqlDialect::parsing(),
+        has_no_columns,
+        defines_columns,
+        reads_indexes: false,
+        reads_names: false,
+    };
     let _: ControlFlow<()> = sql.walk_mut(&mut forms);
     // In `ancho`, `pg_index` may be a user's table.
     if forms.reads_indexes && forms.dialect.is_postgresql() {
@@ -69,6 +77,7 @@ struct Forms {
     dialect: SqlDialect,
     /// Otherwise `current_schema` may be a column in the dialect `ancho`.
     has_no_columns: bool,
+    defines_columns: bool,
     reads_indexes: bool,
     reads_names: bool,
 }
@@ -148,10 +157,11 @@ impl VisitorMut for Forms {
                     *expr = character;
                 }
             }
-            // Strings are always compared by their bytes.
+            // Only in a query does `COLLATE "C"` override a column's collation.
             Expr::Collate { expr: operand, collation } => {
                 remove_schema(collation);
-                if ["default", "C", "POSIX", "ucs_basic"].into_iter().any(|name| is_named(collation, &[name])) {
+                let is_bytes = ["C", "POSIX", "ucs_basic"].into_iter().any(|name| is_named(collation, &[name]));
+                if is_named(collation, &["default"]) || (is_bytes && self.defines_columns) {
                     *expr = std::mem::replace(&mut **operand, number(0));
                 }
             }

@@ -34,6 +34,7 @@ use super::{
 use crate::{
     ast::{booleans, calls, row_values, shorthands, templates::filled},
     dialect::{numbers, typed},
+    logical::collations,
     syntax::{self, function_name},
 };
 
@@ -246,6 +247,7 @@ impl Binder<'_> {
         use ast::Expr as Sql;
         match written {
             Sql::Nested(inner) => self.expr(inner, scope),
+            Sql::Collate { expr, collation } => self.collated(expr, collation, scope),
             Sql::Identifier(name) => self.name(&[folded(name)], scope),
             Sql::CompoundIdentifier(parts) => self.name(&Vec::from_iter(parts.iter().map(folded)), scope),
             Sql::Value(value) => self.literal(&value.value, scope),
@@ -280,6 +282,16 @@ impl Binder<'_> {
             }
             _ => self.special_call(written, scope),
         }
+    }
+
+    fn collated(&mut self, value: &ast::Expr, collation: &ast::ObjectName, scope: &Scope<'_>) -> Result<Expr> {
+        let name = collation.0.last().and_then(ast::ObjectNamePart::as_ident);
+        if !name.is_some_and(|name| collations::sorts_bytes(&name.value)) {
+            return unsupported(format!("strings sort by their bytes, as with COLLATE \"C\"; COLLATE {collation}"));
+        }
+        let value = self.expr(value, scope)?;
+        let overrides = self.catalog.as_ref().is_some_and(|catalog| catalog.has_collations(self.session));
+        Ok(if overrides { collations::by_bytes(value, scope.schema) } else { value })
     }
 
     /// The forms whose operands may give a type to the string literals among them.

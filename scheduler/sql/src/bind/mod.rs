@@ -107,6 +107,11 @@ pub trait Catalog: Send + Sync {
         None
     }
 
+    /// Whether a column of any table declares an order other than that of bytes.
+    fn has_collations(&self, _: &SessionState) -> bool {
+        false
+    }
+
     /// The enum type that a name means.
     fn enum_type(&self, _: &SessionState, _: &TableReference) -> Option<ancho_semantics::functions::enums::Labels> {
         None

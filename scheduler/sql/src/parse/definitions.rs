@@ -1,5 +1,8 @@
 //! Words of `CREATE`, `ALTER` and `SHOW` that the parser would misread, or leave out of the syntax tree.
-use ancho_core::ignored::note;
+use ancho_core::{
+    error::{Error, Result},
+    ignored::note,
+};
 use datafusion::logical_expr::sqlparser::{
     keywords::Keyword,
     tokenizer::{Token, TokenWithSpan},
@@ -12,11 +15,11 @@ const COLUMN_NAMES: [Keyword; 6] =
     [Keyword::KEY, Keyword::INDEX, Keyword::FULLTEXT, Keyword::SPATIAL, Keyword::PROJECTION, Keyword::PARTITION];
 
 /// The tokens of a statement, with such column names as plain words.
-pub(super) fn prepared(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+pub(super) fn prepared(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     super::ddl_spellings::rewrite(&mut tokens);
     let mut significant = tokens.iter_mut().map(|t| &mut t.token).filter(|t| !matches!(t, Token::Whitespace(_)));
     match significant.next().map(|first| keyword(first)) {
-        Some(Keyword::CREATE) => of_create(&mut significant.collect::<Vec<_>>()),
+        Some(Keyword::CREATE) => of_create(&mut significant.collect::<Vec<_>>())?,
         Some(Keyword::ALTER) => of_alter(&mut significant.collect::<Vec<_>>()),
         Some(Keyword::SHOW) => {
             for word in significant.map(|token| keyword(token)) {
@@ -32,7 +35,7 @@ pub(super) fn prepared(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         _ => {}
     }
     super::column_names::unreserve(&mut tokens);
-    tokens
+    Ok(tokens)
 }
 
 fn token_at<'a>(tokens: &'a [&mut Token], at: usize) -> &'a Token {
@@ -40,31 +43,36 @@ fn token_at<'a>(tokens: &'a [&mut Token], at: usize) -> &'a Token {
     tokens.get(at).map_or(&END, |token| &**token)
 }
 
-fn of_create(tokens: &mut [&mut Token]) {
+fn of_create(tokens: &mut [&mut Token]) -> Result<()> {
     use Keyword::{
         ALGORITHM, ALTER, DEFINER, GLOBAL, INDEX, LOCAL, SCHEMA, SECURITY, TABLE, TEMP, TEMPORARY, TRANSIENT, VIEW,
     };
     let Some(end) = tokens.iter().position(|token| matches!(keyword(token), TABLE | VIEW | INDEX | SCHEMA)) else {
-        return;
+        return Ok(());
     };
     let object = keyword(token_at(tokens, end));
     for modifier in tokens[..end].iter().map(|token| keyword(token)) {
         match (modifier, object) {
             (ALTER, _) => note("OR ALTER"),
             (SECURITY, _) => note("SQL SECURITY"),
-            (TEMP | TEMPORARY, INDEX | SCHEMA) | (LOCAL | GLOBAL | TRANSIENT | ALGORITHM | DEFINER, _) => {
+            // Not the name of another kind of object.
+            (TEMP | TEMPORARY, INDEX | SCHEMA) if end <= 2 => {
+                return Err(Error::unsupported(format!(
+                    "a temporary {} is not supported; create a temporary table",
+                    if object == INDEX { "index" } else { "schema" }
+                )));
+            }
+            (LOCAL | GLOBAL | TRANSIENT | ALGORITHM | DEFINER, _) => {
                 note(format!("{modifier:?}"));
             }
             _ => {}
         }
     }
-    if object == TABLE {
-        of_table(&mut tokens[end..]);
-    }
+    if object == TABLE { of_table(&mut tokens[end..]) } else { Ok(()) }
 }
 
 /// `tokens` begin with `TABLE`.
-fn of_table(tokens: &mut [&mut Token]) {
+fn of_table(tokens: &mut [&mut Token]) -> Result<()> {
     let (mut depth, mut option_lists) = (0, 0);
     for at in 1..tokens.len() {
         let (before, token) = (token_at(tokens, at - 1), token_at(tokens, at));
@@ -83,8 +91,9 @@ fn of_table(tokens: &mut [&mut Token]) {
     }
     // The parser keeps only the last list.
     if option_lists > 1 {
-        note("each list of table options but the last");
+        return Err(Error::unsupported("several lists of table options are not supported; write all in one WITH (…)"));
     }
+    Ok(())
 }
 
 fn of_alter(tokens: &mut [&mut Token]) {

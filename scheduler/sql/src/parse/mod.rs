@@ -85,7 +85,7 @@ fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFPars
 fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     conflict_targets::check(&tokens)?;
     let tokens = subscript_targets::rewritten(builtin_names::rewritten(tokens));
-    let tokens = asof_join::marked(identity::rewritten(alter_table::rewritten(definitions::prepared(tokens))))?;
+    let tokens = asof_join::marked(identity::rewritten(alter_table::rewritten(definitions::prepared(tokens)?)))?;
     let tokens = whole_rows::called(frame_exclusion::moved(spellings::rewritten(tokens)));
     Ok(query_forms::rewritten(quantified_values::wrapped(qualified_operators::rewritten(tokens))))
 }

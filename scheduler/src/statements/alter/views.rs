@@ -13,6 +13,7 @@ use ancho_core::{
     spec::query::StoredQuery,
 };
 use ancho_frontend::caller::Caller;
+use ancho_planner::catalog::collations::OnlyDefining;
 use ancho_planner::catalog::{
     names::Names,
     views::{ViewQuery, with_columns},
@@ -230,7 +231,8 @@ impl StatementContext {
         let view = view_of(state, name)?;
         let query = ViewQuery::parse(&view.sql, &Names::View(&view))?;
         let dialect = Arc::new(SqlDialect::of_stored(&view.sql).0);
-        let attempt = self.as_cluster().announcing(state)?.with_extension(dialect);
+        let attempt =
+            self.as_cluster().announcing(state)?.with_extension(dialect).with_extension(Arc::new(OnlyDefining));
         with_columns(attempt.logical(query.statement, None).boxed().await?, &view).map(drop)
     }
 }

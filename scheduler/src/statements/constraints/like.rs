@@ -6,7 +6,7 @@ use ancho_core::{
     error::{Error, Result},
     table_options::{INDEXES, TableOptions, index_list},
 };
-use ancho_planner::catalog::object_name;
+use ancho_planner::catalog::{collations, object_name};
 use ancho_sql::parse::{
     like::{ALL, CHECKS, DEFAULTS, GENERATED, IDENTITY, KEYS, MARKER, STORAGE},
     parse_unlocated,
@@ -25,7 +25,7 @@ use crate::statements::show_create::{column, identifier, identifiers, literal};
 /// The columns and constraints of a table as `CREATE TABLE` lists them, with the parts of [`ALL`] that are `included`.
 pub(crate) fn elements(table: &Table, included: &[&str]) -> Result<Vec<String>> {
     let (constraints, generation) = (table.constraints()?, table.generation()?);
-    let mut lines = Vec::new();
+    let (collations, mut lines) = (collations::declared(table), Vec::new());
     for field in visible(&table.schema.0).fields() {
         // A `SERIAL` gets a sequence of its own, so that the new table does not depend on this one.
         let own = super::serial::as_identity(&generation, field).or(generation.identities.get(field.name()).copied());
@@ -37,6 +37,8 @@ pub(crate) fn elements(table: &Table, included: &[&str]) -> Result<Vec<String>> 
         let counted = own.as_ref().filter(|own| own.serial.is_none() && is_included);
         let generated = generation.expressions.get(field.name()).filter(|_| included.contains(&GENERATED));
         let mut parts = vec![column(&field.as_ref().clone().with_nullable(field.is_nullable() && counted.is_none()))];
+        let collation = collations.iter().find(|(column, _)| column == field.name());
+        parts.extend(collation.map(|(_, name)| format!("COLLATE {}", identifier(name))));
         parts.extend(default.map(|sql| format!("DEFAULT {sql}")));
         parts.extend(counted.map(identity::to_sql));
         parts.extend(generated.map(|generated| format!("GENERATED ALWAYS AS ({}) STORED", generated.sql)));

@@ -10,8 +10,8 @@ use ancho_core::{
 };
 use datafusion::logical_expr::sqlparser::{
     ast::{
-        ColumnDef, ColumnOption, ColumnOptionDef, DataType, GeneratedExpressionMode, IdentityPropertyFormatKind,
-        IdentityPropertyKind, ObjectName,
+        ColumnDef, ColumnOption, ColumnOptionDef, DataType, ExactNumberInfo, GeneratedExpressionMode,
+        IdentityPropertyFormatKind, IdentityPropertyKind, ObjectName,
     },
     keywords::Keyword,
 };
@@ -45,6 +45,10 @@ impl Declarations {
         let sources = |all: &Self| all.defaults.len() + all.identities.len() + all.expressions.len();
         let (sources_before, identities_before) = (sources(self), self.identities.len());
         let is_key = column.options.iter().any(|option| matches!(option.option, ColumnOption::PrimaryKey(_)));
+        if matches!(column.data_type, DataType::Float(ExactNumberInfo::PrecisionAndScale(..))) {
+            let text = format!("column {name}: {} is not supported; write DECIMAL(p, s), or FLOAT", column.data_type);
+            return Err(Error::unsupported(text));
+        }
         if let Some(integer) = serial(&column.data_type) {
             column.data_type = integer;
             self.identities.push((name.clone(), Identity::new(IdentityKind::Serial)));
@@ -123,16 +127,16 @@ impl Declarations {
             }
             // It is set once the column exists.
             ColumnOption::Comment(_) => {}
-            ColumnOption::Collation(collation) if compares_bytes(collation) => {}
-            ColumnOption::Collation(collation) if ignores_case(collation) => {
+            ColumnOption::Collation(collation) if ignores_case(&collation.to_string()) => {
                 return refused(
                     "strings compare by their bytes; for another order, use a generated column such as lower(…)",
                 );
             }
+            // It is stored, and a statement that orders by the column is refused.
+            ColumnOption::Collation(_) => {}
+            ColumnOption::Invisible => return refused("leave it out, or hide the column with a view"),
             ColumnOption::CharacterSet(set) if last_part(set).starts_with("utf8") => {}
             ColumnOption::CharacterSet(_)
-            | ColumnOption::Collation(_)
-            | ColumnOption::Invisible
             | ColumnOption::Options(_)
             | ColumnOption::Tags(_)
             | ColumnOption::Srid(_) => {
@@ -160,16 +164,10 @@ fn last_part(name: &ObjectName) -> String {
     name.0.last().and_then(|part| part.as_ident()).map(|part| part.value.to_lowercase()).unwrap_or_default()
 }
 
-fn compares_bytes(collation: &ObjectName) -> bool {
-    let name = last_part(collation);
-    name.ends_with("_bin")
-        || ["c", "posix", "default", "binary", "ucs_basic", "c.utf8", "c.utf-8", "pg_c_utf8"].contains(&name.as_str())
-}
-
 /// Whether it makes different strings equal. Other collations only sort them differently.
-fn ignores_case(collation: &ObjectName) -> bool {
+pub(crate) fn ignores_case(collation: &str) -> bool {
     let marks = ["nocase", "noaccent", "rtrim", "ci", "ai", "insensitive", "level1", "level2"];
-    collation.to_string().to_lowercase().split(|c: char| !c.is_alphanumeric()).any(|part| marks.contains(&part))
+    collation.to_lowercase().split(|c: char| !c.is_alphanumeric()).any(|part| marks.contains(&part))
 }
 
 /// The type of a `SERIAL` column.
@@ -199,7 +197,7 @@ mod tests {
             ("MATERIALIZED 1", Some("0A000")),
             ("ALIAS 1", Some("0A000")),
             ("EPHEMERAL 1", Some("0A000")),
-            ("INVISIBLE", None),
+            ("INVISIBLE", Some("0A000")),
             ("UNIQUE ON CONFLICT IGNORE", Some("0A000")),
             ("DEFAULT 1 AUTO_INCREMENT", Some("42601")),
             ("GENERATED ALWAYS AS (1) STORED DEFAULT 1", Some("42601")),

@@ -27,6 +27,7 @@ use super::{
     edit,
     tuning::{Options, index_options},
 };
+use crate::statements::constraints::options::ignores_case;
 use crate::{
     context::StatementContext,
     statements::{
@@ -97,6 +98,13 @@ impl CreateIndex {
             |keys: Vec<String>| predicate.as_ref().is_none_or(|condition| only_skips_nulls(condition, &keys));
         let is_computed = is_unique && !form.key_columns().is_some_and(is_plain);
         if is_unique {
+            if let Some(name) =
+                form.keys.iter().filter_map(|key| key.collation.as_deref()).find(|name| ignores_case(name))
+            {
+                let text =
+                    format!("COLLATE {name} in a unique index is not supported; index an expression such as lower(…)");
+                return Err(Error::unsupported(text).at(span));
+            }
             check_unique(&form, is_computed, equates_nulls).map_err(|error| error.at(span))?;
         }
         form.predicate = predicate.map(|condition| expression(condition, &mut columns)).transpose()?;

@@ -1,18 +1,19 @@
-//! What a definition declares only for a dump to give back: the collations of columns, and the `INCLUDE` of keys.
+//! What a definition declares for a dump to give back: the collations of columns, and the `INCLUDE` of keys.
 use ancho_control::state::details::Included;
 use ancho_core::{
     dialect::{SqlDialect, folded},
     sql_text::{Token, significant},
 };
+use ancho_sql::logical::collations::sorts_bytes;
 use datafusion::logical_expr::sqlparser::ast::{ColumnDef, ColumnOption};
 
-/// Other dialects have names that PostgreSQL would not know.
+/// Other dialects have names for the order of bytes that PostgreSQL would not know.
 pub(crate) fn collation(column: &ColumnDef, dialect: SqlDialect) -> Option<String> {
     let name = column.options.iter().find_map(|given| match &given.option {
         ColumnOption::Collation(name) => name.0.last()?.as_ident().map(folded),
         _ => None,
     });
-    name.filter(|name| dialect.is_postgresql() && name != "default")
+    name.filter(|name| !sorts_bytes(name) || (dialect.is_postgresql() && name != "default"))
 }
 
 /// Each `INCLUDE` of a `PRIMARY KEY` or `UNIQUE` in a statement. The parser knows none, so its tokens have lost them.

@@ -57,6 +57,12 @@ pub fn is_ordered(function: &str) -> bool {
     FUNCTIONS.iter().any(|(name, ..)| *name == function)
 }
 
+/// The position of the argument by whose order the aggregate of this name chooses, if it is one of these.
+#[must_use]
+pub fn compared_argument(function: &str) -> Option<usize> {
+    FUNCTIONS.iter().find(|(name, ..)| *name == function).map(|(_, choice, _)| usize::from(*choice == Choice::ByKey))
+}
+
 pub(super) fn aggregates() -> impl Iterator<Item = AggregateUDF> {
     FUNCTIONS.into_iter().map(|(name, choice, descending)| {
         let signature = Signature::user_defined(Volatility::Immutable);

@@ -147,6 +147,7 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
 /// # Errors
 /// It is beyond a limit, or has a form that is not supported.
 pub fn rewrite(plan: LogicalPlan, session: &SessionState) -> ancho_core::error::Result<LogicalPlan> {
+    crate::catalog::collations::check(&plan, session)?;
     let plan = ancho_sql::passes::run_enabled_on_plan(plan, &|name| is_enabled(session, name))?;
     Ok(crate::catalog::effects::place_calls(plan)?)
 }

@@ -60,7 +60,7 @@ classified! {
     }
     AlterTableOperation::DropConstraint { used: if_exists name drop_behavior; }
     AlterColumnOperation::SetDataType { used: data_type using; spelling: had_set; }
-    Statement::Drop { used: object_type if_exists names cascade restrict purge temporary; notice: table; }
+    Statement::Drop { used: object_type if_exists names cascade restrict purge temporary; refused: table; }
     Insert {
         used: or ignore table table_alias columns overwrite source on returning;
         refused: assignments partitioned after_columns output replace_into priority insert_alias settings format_clause

@@ -27,11 +27,14 @@ const TEMPORARY_SCHEMAS: [&str; 2] = ["pg_temp", "temp"];
 pub fn resolve_drop(statement: &mut DfStatement) -> Result<()> {
     let DfStatement::Statement(sql) = statement else { return Ok(()) };
     let Statement::Drop { object_type, names, purge, temporary, table, .. } = sql.as_mut() else { return Ok(()) };
-    ignore(&[
-        (table.is_some(), "ON after DROP"),
-        (*object_type == ObjectType::Schema && mem::take(temporary), "TEMPORARY"),
-        (*purge && matches!(object_type, ObjectType::View | ObjectType::Index), "PURGE"),
-    ]);
+    refuse(&[
+        (table.is_some(), "ON after DROP (leave it out)"),
+        (
+            *object_type == ObjectType::Schema && *temporary,
+            "DROP TEMPORARY SCHEMA (write DISCARD TEMP, or DROP SCHEMA)",
+        ),
+    ])?;
+    ignore(&[(*purge && matches!(object_type, ObjectType::View | ObjectType::Index), "PURGE")]);
     if !mem::take(temporary) {
         return Ok(());
     }
