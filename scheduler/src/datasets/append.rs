@@ -100,7 +100,7 @@ pub(super) async fn check_columns(spec: &DatasetSpec, source: &Source, columns: 
 pub(super) fn refusal(spec: &DatasetSpec, change: &str) -> Error {
     Error::invalid(format!(
         "dataset {} appends, and its {change}; undo that, or make it anew: save its rows with CREATE TABLE … AS, apply \
-         it once with `mode: file_create`, and INSERT the saved rows that the source does not have any more",
+         it once with `mode: file_create` and `write_mode: acceleration`, and INSERT the saved rows that the source does not have any more",
         spec.name
     ))
 }
