@@ -1,8 +1,8 @@
 //! Columns that were stored with another zone than UTC, in a session in UTC.
 //!
-//! Other sessions relabel such columns as they read them. Here they keep their zone, in which they are extracted and
-//! truncated. But a string, date or plain timestamp that meets one is in UTC, unless it meets a truncated value, which it
-//! would never equal.
+//! Other sessions relabel such columns as they read them. Here the binder does so where their zone would matter, except in
+//! what 0.3.0 stored. A string, date or plain timestamp that is compared with one or stored in it is in UTC, unless it meets a
+//! truncated value that has kept its zone, which it would never equal.
 use std::mem;
 
 use ancho_core::{

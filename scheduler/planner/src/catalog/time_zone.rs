@@ -2,16 +2,17 @@
 //!
 //! In Arrow the zone is part of a timestamp's type, and the values are instants. So a session in another zone than UTC
 //! relabels the columns that it reads, and every function then computes in that zone, on executors too.
-use std::{borrow::Cow, sync::Arc};
+use std::{borrow::Cow, mem::take, sync::Arc};
 
 use ancho_core::{
+    calendar::offsets::changing_zone,
     error::{Error, Result},
     expressions::{columns_of, try_changed},
     tree::PlanTree,
 };
 use ancho_macros::async_trait;
-use ancho_semantics::dialect::time::zones;
-use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
+use ancho_semantics::dialect::time::{offsets, zones};
+use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef, TimeUnit};
 use datafusion::{
     catalog::Session,
     common::{
@@ -173,10 +174,55 @@ impl AnalyzerRule for LocalCasts {
         };
         let rewritten = plan.transform_plans_up(|node| {
             let schema = columns_of(&node)?;
-            try_changed(node, |expr| Ok(local_cast(expr, &schema, zone)))
+            try_changed(node, |mut expr| {
+                let is_changed = across_changes(&mut expr, &schema, zone)?;
+                let mut done = local_cast(expr, &schema, zone);
+                done.transformed |= is_changed;
+                Ok(done)
+            })
         });
         rewritten.data()
     }
+}
+
+fn at_zone(value: Expr, zone: &str) -> Expr {
+    zones::function().call(vec![value, lit(ScalarValue::Utf8View(Some(zone.to_owned())))])
+}
+
+/// Takes over from Arrow where it would need the changes of the zone's offset. Returns whether it changed the expression.
+fn across_changes(expr: &mut Expr, schema: &DFSchema, zone: &str) -> DfResult<bool> {
+    const FIELDS: [&str; 9] = ["day", "dow", "doy", "hour", "isodow", "minute", "month", "quarter", "week"];
+    let is_field = |field: &Expr| {
+        let name = field.as_literal().and_then(|name| name.try_as_str()?).unwrap_or_default().to_lowercase();
+        FIELDS.contains(&name.trim_matches('\'').trim_end_matches('s'))
+    };
+    let (operand, reads_string) = match expr {
+        Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field }) => match field.data_type() {
+            DataType::Timestamp(_, Some(_)) => (expr.as_mut(), true),
+            DataType::Date32 | DataType::Time64(_) => (expr.as_mut(), false),
+            _ => return Ok(false),
+        },
+        Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_mut_slice()) {
+            ("date_part", [field, time]) if is_field(field) => (time, false),
+            ("day" | "hour" | "month", [time]) => (time, false),
+            (name, [text]) if name.starts_with("to_timestamp") => (text, true),
+            // `MERGE` and `ON CONFLICT` assign by it.
+            ("arrow_cast", [text, Expr::Literal(to, _)]) => match to.to_string().parse() {
+                Ok(DataType::Timestamp(_, Some(_))) => (text, true),
+                _ => return Ok(false),
+            },
+            _ => return Ok(false),
+        },
+        _ => return Ok(false),
+    };
+    let local = DataType::Timestamp(TimeUnit::Second, Some(zone.into()));
+    *operand = match operand.get_type(schema) {
+        _ if changing_zone(&local).is_none() => return Ok(false),
+        Ok(own) if reads_string && own.is_string() => offsets::in_zone(take(operand), zone)?,
+        Ok(DataType::Timestamp(_, Some(own))) if !reads_string && *own == *zone => at_zone(take(operand), zone),
+        _ => return Ok(false),
+    };
+    Ok(true)
 }
 
 fn local_cast(mut expr: Expr, schema: &DFSchema, zone: &str) -> Transformed<Expr> {
@@ -195,13 +241,12 @@ fn local_cast(mut expr: Expr, schema: &DFSchema, zone: &str) -> Transformed<Expr
         _ => None,
     };
     let Some(operand) = operand else { return Transformed::no(expr) };
-    let at_zone = |value: Expr| zones::function().call(vec![value, lit(ScalarValue::Utf8View(Some(zone.to_owned())))]);
     let value = match (operand.get_type(schema), target.as_deref()) {
         (Ok(DataType::Timestamp(_, source)), target) if source.is_some() != target.is_some() => {
-            at_zone(operand.clone())
+            at_zone(operand.clone(), zone)
         }
         (Ok(DataType::Date32 | DataType::Date64), Some(_)) => {
-            at_zone(convert(operand.clone(), DataType::Timestamp(unit, None)))
+            at_zone(convert(operand.clone(), DataType::Timestamp(unit, None)), zone)
         }
         // A string without an offset is read in the zone of the type.
         (Ok(source), Some(target)) if source.is_string() && target != zone => {

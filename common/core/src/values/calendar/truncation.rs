@@ -214,7 +214,7 @@ fn out_of_range() -> datafusion::error::DataFusionError {
 type Offset = fn(&Tz, NaiveDateTime) -> i32;
 
 /// The start of the `unit` that an instant is in, by the calendar of `zone`.
-fn truncated(value: i128, unit: &str, zone: &Tz) -> Result<i128> {
+pub fn truncated(value: i128, unit: &str, zone: &Tz) -> Result<i128> {
     truncated_by(value, unit, zone, (offset_at, offset_at_local))
 }
 

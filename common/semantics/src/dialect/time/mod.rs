@@ -3,7 +3,7 @@
 //! * `comparisons` and `bound` compare values of different units exactly.
 //! * [`widening`] gives microseconds to results that nanoseconds cannot hold; [`untyped`] lets strings take part.
 //! * [`truncation`] is `date_trunc` and `date_bin` for such values.
-//! * [`zones`] is `AT TIME ZONE`; `to_char` and `template` are `to_char`.
+//! * [`zones`] is `AT TIME ZONE`, and [`offsets`] reads the offsets of strings; `to_char` and `template` are `to_char`.
 //! * [`intervals`] and [`extract`] compute with intervals and differences of timestamps.
 //! * `local_sums` adds days and months in a zone whose offset changes.
 //! * `day_parameters` adds a parameter to a date.
@@ -22,6 +22,7 @@ pub(crate) mod infinite_operands;
 pub(crate) mod interval_choices;
 pub mod intervals;
 pub(crate) mod local_sums;
+pub mod offsets;
 mod template;
 mod to_char;
 pub mod untyped;
@@ -46,12 +47,15 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         truncation::date_trunc(),
         untyped::function(),
         zones::function(),
+        zones::former_function(),
+        zones::truncation(),
     ];
     single
         .into_iter()
         .chain(infinite_functions::functions())
         .chain(intervals::functions())
         .chain(local_sums::functions())
+        .chain(offsets::functions())
         .chain(interval_choices::functions())
         .chain(to_char::functions())
         .collect()

@@ -34,7 +34,7 @@ use super::{
 };
 
 /// Functions whose result is near the date or timestamp that they are given.
-const NEARBY: [&str; 11] = [
+const NEARBY: [&str; 13] = [
     "ancho_cast",
     "ancho_round_digits",
     "ancho_round_time",
@@ -45,7 +45,9 @@ const NEARBY: [&str; 11] = [
     "time_bucket",
     "to_date",
     "to_local_time",
+    zones::FORMER,
     zones::NAME,
+    zones::TRUNCATION,
 ];
 
 /// Functions that read a date or a string after their first argument as a timestamp in nanoseconds.
@@ -245,7 +247,9 @@ impl Pass {
                     self.compare_with(value, &mut list.args, schema)?
                 }
                 ("make_array", items) | ("nvl2", [_, items @ ..]) => self.unify(items.iter_mut().collect(), schema)?,
-                (zones::NAME, [value, _]) => self.as_timestamps(std::slice::from_mut(value), Some(zones::UTC), schema),
+                (zones::NAME | zones::FORMER, [value, _]) => {
+                    self.as_timestamps(std::slice::from_mut(value), Some(zones::UTC), schema)
+                }
                 // It takes a date as it is.
                 ("date_part", [_, value]) if value.get_type(schema).is_ok_and(|t| is_coarse(&t)) => false,
                 (name, [_, values @ ..]) if OF_TIMESTAMPS.contains(&name) => self.as_timestamps(values, None, schema),

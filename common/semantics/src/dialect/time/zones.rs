@@ -8,7 +8,8 @@ use ancho_core::{
     calendar::{
         infinity::is_infinite,
         instants::{DAY, SECOND, datetime, nanoseconds, on_arrays, ticks, to_ticks},
-        offsets::{offset_at, offset_at_local, parse_zone},
+        offsets::{listed_offset_at, listed_offset_at_local, offset_at, offset_at_local, parse_zone},
+        truncation::truncated,
     },
     error::{Condition, Error},
 };
@@ -23,8 +24,15 @@ use datafusion::{
     logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
 };
 
+use crate::udf::Udf;
+
 /// The name of the function that `value AT TIME ZONE zone` is planned as.
 pub const NAME: &str = "ancho_at_time_zone";
+
+/// The same as in 0.3.0, where summer time ends with 2099.
+pub const FORMER: &str = "ancho_at_listed_time_zone";
+/// `date_trunc` to a unit below a day, of an instant in a zone. It keeps the instant's offset, also in a repeated hour.
+pub const TRUNCATION: &str = "ancho_truncate_in_zone";
 
 /// The zone of `TIMESTAMP WITH TIME ZONE`.
 pub(super) const UTC: &str = "+00:00";
@@ -32,12 +40,47 @@ pub(super) const UTC: &str = "+00:00";
 /// The function.
 #[must_use]
 pub fn function() -> Arc<ScalarUDF> {
+    named(NAME)
+}
+
+pub(super) fn former_function() -> Arc<ScalarUDF> {
+    named(FORMER)
+}
+
+fn named(name: &'static str) -> Arc<ScalarUDF> {
     let signature = Signature::user_defined(Volatility::Immutable);
-    Arc::new(ScalarUDF::from(AtTimeZone { signature, session_zone: UTC.into() }))
+    Arc::new(ScalarUDF::from(AtTimeZone { name, signature, session_zone: UTC.into() }))
+}
+
+pub(super) fn truncation() -> Arc<ScalarUDF> {
+    let invoke = |call: ScalarFunctionArgs| {
+        on_arrays(&call.args, |arrays| {
+            let [units, values, zones] = take_function_args(TRUNCATION, arrays)?;
+            let (units, zones) = (cast(units, &DataType::Utf8View)?, cast(zones, &zone_type(zones.data_type()))?);
+            let (ticks, resolution) = ticks(values)?;
+            let starts = ticks.iter().zip(units.as_string_view()).zip(parse_zones(&zones)?).map(|row| match row {
+                ((Some(value), Some(_)), Some(_)) if is_infinite(value, values.data_type()) => Ok(Some(value)),
+                ((Some(value), Some(unit)), Some(zone)) => {
+                    to_ticks(truncated(nanoseconds(value, resolution), unit, &zone)?, resolution).map(Some)
+                }
+                _ => Ok(None),
+            });
+            Ok(cast(&starts.collect::<Result<Int64Array>>()?, values.data_type())?)
+        })
+    };
+    Udf::of_any(TRUNCATION, 3, |types| Ok(types[1].clone()), invoke).function()
+}
+
+fn zone_type(given: &DataType) -> DataType {
+    match given {
+        DataType::Interval(_) => DataType::Interval(IntervalUnit::MonthDayNano),
+        _ => DataType::Utf8View,
+    }
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct AtTimeZone {
+    name: &'static str,
     signature: Signature,
     /// The zone of results that have one.
     session_zone: Arc<str>,
@@ -45,7 +88,7 @@ struct AtTimeZone {
 
 impl ScalarUDFImpl for AtTimeZone {
     fn name(&self) -> &str {
-        NAME
+        self.name
     }
 
     fn schema_name(&self, arguments: &[Expr]) -> Result<String> {
@@ -59,7 +102,7 @@ impl ScalarUDFImpl for AtTimeZone {
 
     fn with_updated_config(&self, config: &ConfigOptions) -> Option<ScalarUDF> {
         let session_zone = config.execution.time_zone.as_deref()?.into();
-        Some(ScalarUDF::from(Self { signature: self.signature.clone(), session_zone }))
+        Some(ScalarUDF::from(Self { name: self.name, signature: self.signature.clone(), session_zone }))
     }
 
     fn coerce_types(&self, arguments: &[DataType]) -> Result<Vec<DataType>> {
@@ -73,11 +116,7 @@ impl ScalarUDFImpl for AtTimeZone {
             }
             other => return plan_err!("AT TIME ZONE takes a timestamp, not {other}"),
         };
-        let zone = match zone {
-            DataType::Interval(_) => DataType::Interval(IntervalUnit::MonthDayNano),
-            _ => DataType::Utf8View,
-        };
-        Ok(vec![value, zone])
+        Ok(vec![value, zone_type(zone)])
     }
 
     fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
@@ -90,18 +129,30 @@ impl ScalarUDFImpl for AtTimeZone {
     }
 
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        on_arrays(&arguments.args, |arrays| {
-            let [values, zones] = take_function_args(NAME, arrays)?;
+        // A constant zone is parsed once.
+        let [_, zone] = take_function_args(NAME, &arguments.args)?;
+        let (zones, is_constant) = match zone {
+            ColumnarValue::Scalar(zone) => (parse_zones(&zone.to_array()?)?, true),
+            ColumnarValue::Array(zones) => (parse_zones(zones)?, false),
+        };
+        let is_former = self.name == FORMER;
+        on_arrays(&arguments.args[..if is_constant { 1 } else { 2 }], |arrays| {
+            let values = &arrays[0];
             let to_local = matches!(values.data_type(), DataType::Timestamp(_, Some(_)));
             let (ticks, resolution) = ticks(values)?;
-            let shifted = ticks.iter().zip(parse_zones(zones)?).map(|(value, zone)| {
+            let shifted = ticks.iter().zip(zones.iter().cycle()).map(|(value, zone)| {
                 let (Some(value), Some(zone)) = (value, zone) else { return Ok(None) };
                 if is_infinite(value, values.data_type()) {
                     return Ok(Some(value));
                 }
                 let value = nanoseconds(value, resolution);
                 let time = datetime(value)?;
-                let offset = if to_local { offset_at(&zone, time) } else { -offset_at_local(&zone, time) };
+                let offset = match (to_local, is_former) {
+                    (true, false) => offset_at(zone, time),
+                    (true, true) => listed_offset_at(zone, time),
+                    (false, false) => -offset_at_local(zone, time),
+                    (false, true) => -listed_offset_at_local(zone, time),
+                };
                 to_ticks(value + nanoseconds(offset.into(), SECOND), resolution).map(Some)
             });
             Ok(cast(&shifted.collect::<Result<Int64Array>>()?, arguments.return_type())?)
