@@ -6,8 +6,9 @@ usage: adbc_transactions.py URL
 import sys
 
 import adbc_driver_flightsql.dbapi as flightsql
+import pyarrow as pa
 
-from checks import connect, fails, run, same
+from checks import COOKIES, connect, fails, run, same
 
 URL = sys.argv[1]
 
@@ -56,6 +57,44 @@ def many_rows_of_parameters():
         same(rows("SELECT count(*) FROM x_t WHERE k >= 10"), [(0,)], "rows after the rollback")
 
 
+def ingestions():
+    """The driver names no transaction in an ingestion."""
+    for number, options in enumerate([{}, COOKIES]):
+        table = f"x_ingested_{number}"
+        with flightsql.connect(URL, db_kwargs=options) as connection, connection.cursor() as cursor:
+            cursor.adbc_ingest(table, pa.table({"k": [0]}))
+            connection.rollback()
+            cursor.adbc_ingest(table, pa.table({"k": [1]}))
+            connection.commit()
+            for mode, own in [("append", [(1,), (2,)]), ("create_append", [(1,), (2,)]), ("replace", [(2,)])]:
+                cursor.adbc_ingest(table, pa.table({"k": [2]}), mode=mode)
+                same(of(connection, f"SELECT k FROM {table} ORDER BY k"), own, f"its own rows after {mode}")
+                connection.rollback()
+                same(rows(f"SELECT k FROM {table}"), [(1,)], f"rows after the rollback of {mode}")
+            cursor.adbc_ingest(table, pa.table({"k": [3]}), mode="append")
+            connection.adbc_connection.set_autocommit(True)
+            cursor.adbc_ingest(table, pa.table({"k": [4]}), mode="append")
+            same(rows(f"SELECT k FROM {table} ORDER BY k"), [(1,), (3,), (4,)], "rows with autocommit")
+
+
+def a_prepared_statement_follows_its_connection():
+    """A cursor prepares a text only once."""
+    rows("CREATE TABLE x_prepared (k BIGINT)")
+    insert = "INSERT INTO x_prepared VALUES (?)"
+    with connect(URL) as connection, connection.cursor() as cursor:
+        cursor.execute(insert, (1,))
+        raw = connection.adbc_connection
+        raw.set_autocommit(False)
+        cursor.execute(insert, (2,))
+        cursor.executemany(insert, [(3,), (4,)])
+        raw.rollback()
+        cursor.execute(insert, (5,))
+        raw.commit()
+        cursor.executemany(insert, [(6,), (7,)])
+        raw.commit()
+    same(rows("SELECT k FROM x_prepared ORDER BY k"), [(1,), (5,), (6,), (7,)], "rows")
+
+
 def conflicts():
     one, other = flightsql.connect(URL), flightsql.connect(URL)
     with one, other:
@@ -63,6 +102,8 @@ def conflicts():
         execute(other, "UPDATE x_t SET v = v + 1 WHERE k = 1")
         one.commit()
         fails(other.commit, "ancho[conflict]")
+        with other.cursor() as cursor:
+            fails(lambda: cursor.adbc_ingest("x_t", pa.table({"k": [9], "v": [9]}), mode="append"), "ancho[conflict]")
     # The driver has no transaction any more after a commit that failed.
     with flightsql.connect(URL) as other:
         execute(other, "UPDATE x_t SET v = v + 1 WHERE k = 1")
@@ -75,7 +116,7 @@ def write_skew():
     rows("CREATE TABLE x_duty AS SELECT * FROM (VALUES (0, 1), (1, 1)) AS t(k, v)")
     for level, left in [(None, 1), ("snapshot", 0)]:
         rows("UPDATE x_duty SET v = 1")
-        with flightsql.connect(URL) as one, flightsql.connect(URL) as other:
+        with flightsql.connect(URL, db_kwargs=COOKIES) as one, flightsql.connect(URL, db_kwargs=COOKIES) as other:
             for k, connection in enumerate([one, other]):
                 if level:
                     option = "adbc.flight.sql.session.option.default_transaction_isolation"
@@ -104,4 +145,14 @@ def errors_end_it():
 
 
 if __name__ == "__main__":
-    run([commit_and_rollback, many_rows_of_parameters, conflicts, write_skew, errors_end_it])
+    run(
+        [
+            commit_and_rollback,
+            many_rows_of_parameters,
+            ingestions,
+            a_prepared_statement_follows_its_connection,
+            conflicts,
+            write_skew,
+            errors_end_it,
+        ]
+    )

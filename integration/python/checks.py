@@ -3,10 +3,12 @@
 import adbc_driver_flightsql.dbapi as flightsql
 import adbc_driver_manager
 
+COOKIES = {"adbc.flight.sql.rpc.with_cookie_middleware": "true"}
 
-def connect(url):
+
+def connect(url, options=None):
     """A connection in autocommit mode."""
-    return flightsql.connect(url, autocommit=True)
+    return flightsql.connect(url, db_kwargs=options, autocommit=True)
 
 
 def check(condition, what):

@@ -10,11 +10,10 @@ from typing import Any
 from urllib.parse import urlsplit
 from uuid import UUID
 
-import adbc_driver_flightsql.dbapi as adbc
 import flightsql.sqlalchemy
 import pyarrow as pa
 import sqlalchemy
-from checks import check, connect, fails, run, same
+from checks import COOKIES, check, connect, fails, run, same
 from pyarrow import flight
 
 URL, OTHER_URL = sys.argv[1:3]
@@ -38,19 +37,18 @@ def setup() -> None:
 
 
 def adbc_settings_belong_to_the_connection() -> None:
-    for options in [{}, {"adbc.flight.sql.rpc.with_cookie_middleware": "true"}]:
-        with adbc.connect(URL, db_kwargs=options, autocommit=True) as one, connect(URL) as other:
-            value(one, "SET TIME ZONE 'Asia/Tokyo'")
-            same(value(one, "SHOW timezone"), "Asia/Tokyo", f"own time zone with {options}")
-            same(value(other, "SHOW timezone"), "UTC", "time zone of another connection")
-            value(one, "RESET timezone")
-            same(value(one, "SHOW timezone"), "UTC", "time zone after RESET")
+    with connect(URL, COOKIES) as one, connect(URL, COOKIES) as other:
+        value(one, "SET TIME ZONE 'Asia/Tokyo'")
+        same(value(one, "SHOW timezone"), "Asia/Tokyo", "own time zone")
+        same(value(other, "SHOW timezone"), "UTC", "time zone of another connection")
+        value(one, "RESET timezone")
+        same(value(one, "SHOW timezone"), "UTC", "time zone after RESET")
 
 
 def adbc_parameters_use_the_time_zone() -> None:
     local, instant = datetime.fromisoformat("2020-01-01T00:00"), datetime.fromisoformat("2020-01-01T20:00+00:00")
     midnight = datetime.fromisoformat("2020-01-01T00:00+09:00")
-    with connect(URL) as connection:
+    with connect(URL, COOKIES) as connection:
         value(connection, "CREATE TABLE d_times (ts TIMESTAMPTZ, n TIMESTAMP, d DATE)")
         value(connection, "SET TIME ZONE 'Asia/Tokyo'")
         value(connection, "INSERT INTO d_times VALUES (?, ?, ?)", local, instant, instant)
@@ -75,7 +73,7 @@ def adbc_binds_uuids() -> None:
 
 
 def adbc_session_options() -> None:
-    with connect(URL) as connection:
+    with connect(URL, COOKIES) as connection:
         raw = connection.adbc_connection
         raw.set_options(**{OPTION + "application_name": "report"})
         same(value(connection, "SHOW application_name"), "report", "the option in SQL")
@@ -115,8 +113,11 @@ def dbapi_binds_parameters() -> None:
         check(False, "a text was stored as a number")
     except pa.ArrowInvalid as error:
         check("no number" in str(error), f"the error does not name the value: {error}")
-    cursor.execute("SET application_name = 'dbapi'")
-    same(cursor.execute("SHOW application_name").fetchall(), [["dbapi"]], "setting")
+    try:
+        cursor.execute("SET application_name = 'dbapi'")
+        check(False, "a client without cookies got a setting")
+    except pa.ArrowInvalid as error:
+        check("keep cookies" in str(error), f"the error does not name the remedy: {error}")
 
 
 def sqlalchemy_binds_parameters() -> None:
@@ -150,6 +151,7 @@ def a_cookie_carries_settings_to_another_scheduler() -> None:
         flightsql.connect(flightsql.FlightSQLClient(host=at.hostname, port=at.port, insecure=True, middleware=[jar]))
         for at in map(urlsplit, [URL, OTHER_URL])
     )
+    first.execute("SELECT 1")
     first.execute("SET statement_timeout = '90s'")
     same(second.execute("SHOW statement_timeout").fetchall(), [["90s"]], "setting at the other scheduler")
 

@@ -7,14 +7,11 @@ import java.time.Instant;
 import java.time.LocalDateTime;
 import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.Calendar;
 import java.util.List;
 import java.util.Properties;
-import java.util.TimeZone;
 import java.util.concurrent.Callable;
 
 public class FlightJdbc {
-    static final Calendar UTC = Calendar.getInstance(TimeZone.getTimeZone("UTC"));
     static final Timestamp LOCAL = Timestamp.valueOf("2024-05-06 07:08:09.123");
     static final Instant INSTANT = Instant.parse("2024-05-06T07:08:09.123Z");
 
@@ -32,8 +29,9 @@ public class FlightJdbc {
     public static void main(String[] arguments) throws Exception {
         address = "jdbc:arrow-flight-sql://" + arguments[0];
         String ca = arguments[1], user = System.getenv("ANCHO_USER");
-        db = connect("tlsRootCerts", ca, "user", user, "password", System.getenv("ANCHO_PASSWORD"));
+        db = connect("tlsRootCerts", ca, "user", user, "password", System.getenv("ANCHO_PASSWORD"), "x-ancho-autocommit", "true");
         logins(ca, user);
+        transactions(ca);
         types();
         times();
         numbers();
@@ -72,6 +70,35 @@ public class FlightJdbc {
         refused("no TLS", "UNAVAILABLE", () -> userOf("useEncryption", "false", "token", key));
     }
 
+    /** The driver's rollback() does nothing, so a write needs the property that accepts autocommit. */
+    static void transactions(String ca) throws SQLException {
+        update("CREATE TABLE kept AS SELECT 1 AS id");
+        try (Connection plain = connect("tlsRootCerts", ca, "token", System.getenv("ANCHO_TOKEN"))) {
+            plain.setAutoCommit(false);
+            for (String sql : List.of("DELETE FROM kept", "DELETE FROM kept RETURNING id", "DROP TABLE kept", "DO $$ BEGIN DELETE FROM kept; END $$")) {
+                refused(sql, "x-ancho-autocommit=true", () -> run(plain, sql));
+            }
+            try (PreparedStatement insert = plain.prepareStatement("INSERT INTO kept VALUES (?)")) {
+                insert.setInt(1, 2);
+                refused("a prepared write", "x-ancho-autocommit=true", insert::executeUpdate);
+            }
+            run(plain, "SET TIME ZONE 'Asia/Tokyo'");
+            run(plain, "BEGIN; DELETE FROM kept; ROLLBACK");
+            run(plain, "BEGIN; INSERT INTO kept VALUES (3); COMMIT");
+        }
+        same("the rows of whole transactions", 4, () -> first("SELECT sum(id) FROM kept"));
+    }
+
+    static boolean run(Connection connection, String sql) throws SQLException {
+        try (Statement statement = connection.createStatement()) {
+            return statement.execute(sql);
+        }
+    }
+
+    static Setter string(String text) {
+        return s -> s.setString(1, text);
+    }
+
     static Value object(String type, String literal, Object value) {
         return new Value(type, literal, s -> s.setObject(1, value), r -> r.getObject(1), value);
     }
@@ -79,7 +106,7 @@ public class FlightJdbc {
     static Value timestamp(String type, String text) {
         Timestamp value = Timestamp.valueOf(text);
         Getter getter = r -> r.getObject(1, LocalDateTime.class);
-        return new Value(type, "'" + text + "'", s -> s.setTimestamp(1, value), getter, value.toLocalDateTime());
+        return new Value(type, "'" + text + "'", string(text), getter, value.toLocalDateTime());
     }
 
     static Value array(String type, String literal, String element, Object... values) {
@@ -93,13 +120,13 @@ public class FlightJdbc {
 
     static void types() throws SQLException {
         String local = LOCAL.toString(), uuid = "123e4567-e89b-12d3-a456-426614174000";
-        Setter instant = s -> s.setTimestamp(1, Timestamp.from(INSTANT), UTC);
+        Setter instant = string(INSTANT.toString());
         List<Value> values = List.of(
             object("BOOLEAN", "true", true),
             object("TINYINT", "-128", Byte.MIN_VALUE),
             object("SMALLINT", "-32768", Short.MIN_VALUE),
             object("INT", "2147483647", Integer.MAX_VALUE),
-            object("BIGINT", "9223372036854775807", Long.MAX_VALUE),
+            object("BIGINT", "9007199254740991", (1L << 53) - 1),
             new Value("INT UNSIGNED", "4000000000", s -> s.setLong(1, 4000000000L), r -> Integer.toUnsignedLong(r.getInt(1)), 4000000000L),
             new Value("BIGINT UNSIGNED", "5000000000", s -> s.setLong(1, 5000000000L), r -> r.getLong(1), 5000000000L),
             new Value("REAL", "0.1", s -> s.setFloat(1, 0.1f), r -> r.getFloat(1), 0.1f),
@@ -109,17 +136,17 @@ public class FlightJdbc {
             object("UUID", "'" + uuid + "'", uuid),
             object("JSON", "'[1]'", "[1]"),
             new Value("BYTEA", "X'00ff'", s -> s.setBytes(1, new byte[] {0, -1}), r -> Arrays.toString(r.getBytes(1)), "[0, -1]"),
-            new Value("DATE", "'2024-05-06'", s -> s.setDate(1, Date.valueOf("2024-05-06")), r -> r.getDate(1), "2024-05-06"),
-            new Value("TIME", "'07:08:09'", s -> s.setTime(1, Time.valueOf("07:08:09")), r -> r.getTime(1).getTime(), ((7 * 60 + 8) * 60 + 9) * 1000),
+            new Value("DATE", "'2024-05-06'", string("2024-05-06"), r -> r.getDate(1), "2024-05-06"),
+            new Value("TIME", "'07:08:09'", string("07:08:09"), r -> r.getTime(1).getTime(), ((7 * 60 + 8) * 60 + 9) * 1000),
             timestamp("TIMESTAMP", local),
             timestamp("TIMESTAMP(0)", "2024-05-06 07:08:09"),
             timestamp("TIMESTAMP(3)", local),
             timestamp("TIMESTAMP(6)", "1960-05-06 07:08:09.123"),
-            timestamp("TIMESTAMP(9)", local),
+            timestamp("TIMESTAMP(9)", local + "456789"),
             new Value("TIMESTAMPTZ", "'" + INSTANT + "'", instant, r -> r.getObject(1, Instant.class), INSTANT),
             array("INT[]", "[1, NULL, 3]", "INTEGER", 1, null, 3),
             array("TEXT[]", "['a', 'b']", "VARCHAR", "a", "b"),
-            new Value("TIMESTAMP[]", "[TIMESTAMP '2024-05-06 07:08:09.123']", elements("TIMESTAMP", LOCAL),
+            new Value("TIMESTAMP[]", "[TIMESTAMP '2024-05-06 07:08:09.123']", string("{\"" + local + "\"}"),
                 r -> ((Object[]) r.getArray(1).getArray()).length, 1));
         List<String> columns = new ArrayList<>(), literals = new ArrayList<>();
         for (Value value : values) {
@@ -144,29 +171,47 @@ public class FlightJdbc {
     static void times() throws SQLException {
         update("CREATE TABLE events (id INT, at TIMESTAMP, zoned TIMESTAMPTZ, day DATE)");
         update("INSERT INTO events VALUES (1, '2020-01-01', '2020-01-01', '2020-01-01'), (2, '2030-01-01', '2030-01-01', '2030-01-01')");
-        Setter local = s -> s.setTimestamp(1, LOCAL);
-        same("a far bound", 2, () -> first("SELECT count(*) FROM events WHERE at < ?", s -> s.setTimestamp(1, Timestamp.valueOf("9999-12-31 00:00:00"))));
+        Setter local = string(LOCAL.toString());
+        // The driver would send a local time for an instant, cut microseconds, or take a number for a time.
+        for (String column : List.of("at", "zoned", "day")) {
+            for (Object value : List.of(LOCAL, 2017, 1700000000L)) {
+                refused(value + " for " + column, "Utf8", () -> update("DELETE FROM events WHERE " + column + " > ?", s -> s.setObject(1, value)));
+            }
+        }
+        same("a far bound", 2, () -> first("SELECT count(*) FROM events WHERE at < ?", string("9999-12-31 00:00:00")));
         same("a deletion by time", 1, () -> update("DELETE FROM events WHERE at > ?", local));
         same("an update", LocalDateTime.parse("2024-05-06T07:08:09.123"), () -> {
             update("UPDATE events SET at = ?", local);
             return first("SELECT at FROM events", s -> {}, r -> r.getObject(1, LocalDateTime.class));
         });
-        same("a difference of dates", 2, () -> first("SELECT day - ? FROM events", s -> s.setDate(1, Date.valueOf("2019-12-30"))));
+        same("a difference of dates", 2, () -> first("SELECT day - ? FROM events", string("2019-12-30")));
         update("SET TIME ZONE 'Asia/Tokyo'");
         same("an instant in a session's zone", INSTANT, () -> {
-            update("UPDATE events SET zoned = ?", s -> s.setTimestamp(1, Timestamp.from(INSTANT), UTC));
+            update("UPDATE events SET zoned = ?", string(INSTANT.toString()));
             return first("SELECT zoned FROM events", s -> {}, r -> r.getObject(1, Instant.class));
         });
         update("SET TIME ZONE 'UTC'");
         update("CREATE TABLE days AS SELECT arrow_cast(DATE '2024-05-06', 'Date64') AS day");
-        same("a date in milliseconds", 1, () -> first("SELECT count(*) FROM days WHERE day = ?", s -> s.setDate(1, Date.valueOf("2024-05-06"))));
+        same("a date in milliseconds", 1, () -> first("SELECT count(*) FROM days WHERE day = ?", string("2024-05-06")));
     }
 
     static void numbers() throws SQLException {
         update("CREATE TABLE numbers (id INT PRIMARY KEY, price DECIMAL(9, 2))");
         update("INSERT INTO numbers (id) VALUES (7)");
         same("a key", 7, () -> first("SELECT id FROM numbers WHERE id = ?", s -> s.setInt(1, 7)));
-        same("an integer as a divisor", 3, () -> first("SELECT id / ? FROM numbers", s -> s.setInt(1, 2)));
+        String count = "SELECT count(*) FROM numbers WHERE ";
+        same("a long that would wrap", 0, () -> first(count + "id = ?", s -> s.setLong(1, 4294967303L)));
+        same("the largest long as a bound", 1, () -> first(count + "id < ?", s -> s.setLong(1, Long.MAX_VALUE)));
+        same("a fraction", 0, () -> first(count + "id = ?", s -> s.setDouble(1, 7.5)));
+        same("a decimal fraction", 1, () -> first(count + "id < ?", s -> s.setBigDecimal(1, new BigDecimal("7.5"))));
+        same("elements that would change", 0, () -> first(count + "id = ANY(?)", elements("DOUBLE", 7.5, 4294967303.0)));
+        same("elements", 1, () -> first(count + "id = ANY(?)", elements("INTEGER", 6, 7)));
+        refused("a long for a column", "parameter $1", () -> update("INSERT INTO numbers (id) VALUES (?)", s -> s.setLong(1, 4294967297L)));
+        refused("a long that is rounded", "CAST(? AS BIGINT)", () -> first(count + "CAST(id AS BIGINT) = ?", s -> s.setLong(1, (1L << 53) + 1)));
+        same("an integer as a factor", 14, () -> first("SELECT id * ? FROM numbers", s -> s.setInt(1, 2)));
+        same("a fraction as a divisor", 2.8, () -> first("SELECT id / ? FROM numbers", s -> s.setDouble(1, 2.5)));
+        refused("a whole divisor", "2 and 2.0", () -> first("SELECT id / ? FROM numbers", s -> s.setDouble(1, 2)));
+        same("a double beyond REAL", false, () -> first("SELECT CAST('inf' AS REAL) = ?", s -> s.setDouble(1, 1e39)));
         same("a limit", 7, () -> first("SELECT id FROM numbers LIMIT CAST(? AS BIGINT)", s -> s.setString(1, "1")));
         same("a fraction as a factor", 52.5, () -> first("SELECT id * CAST(? AS DOUBLE) FROM numbers", s -> s.setString(1, "7.5")));
         same("a long beyond INT", 0, () -> first("SELECT count(*) FROM numbers WHERE id = CAST(? AS BIGINT)", s -> s.setString(1, "4294967303")));
@@ -204,7 +249,7 @@ public class FlightJdbc {
         try (PreparedStatement insert = db.prepareStatement("INSERT INTO batched VALUES (?, ?)")) {
             for (long id : ids) {
                 insert.setLong(1, id);
-                insert.setTimestamp(2, id == 2 ? null : LOCAL);
+                insert.setString(2, id == 2 ? null : LOCAL.toString());
                 insert.addBatch();
             }
             return Arrays.stream(insert.executeBatch()).sum();
