@@ -12,9 +12,9 @@ use ancho_core::{
     text_types::MarkedType,
 };
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::collations::OnlyDefining;
 use ancho_planner::catalog::{
-    functions::bind_calls, names::Names, object_name, scope::Scope, time_zone, views::ViewQuery,
+    collations::OnlyDefining, functions::bind_calls, names::Names, object_name, scope::Scope, time_zone,
+    views::ViewQuery,
 };
 use ancho_sql::{
     ast::file_calls,

@@ -121,12 +121,23 @@ const COLLATIONS: Steps = &[
     (r#"SELECT max(word COLLATE "C") FROM renamed"#, Ok("b")),
     ("SELECT s FROM de ORDER BY length(s), plain LIMIT 1", Ok("Z")),
     ("SELECT max_by(s, k), count(DISTINCT s) FROM de WHERE s IN ('b', 'Z') AND s <> 'c'", Ok("Z,2")),
-    (r#"UPDATE de SET plain = NULL WHERE s COLLATE "C" < 'a' RETURNING k"#, Ok("2")),
+    (r#"UPDATE de SET plain = NULL WHERE s COLLATE "C" < 'a'"#, Ok("")),
+    ("SELECT k FROM de WHERE plain IS NULL", Ok("2")),
     (r#"ALTER TABLE de ALTER COLUMN s TYPE TEXT COLLATE "C""#, Ok("")),
     ("SELECT * FROM sorted", Ok("2")),
     ("SELECT max(s) FROM de", Ok("b")),
     (r#"ALTER TABLE de ALTER COLUMN s TYPE TEXT COLLATE "de_DE""#, Ok("")),
     ("SELECT max(s) FROM de", UNORDERED),
+];
+
+/// PostgreSQL would not run the actions of foreign keys after these.
+const WITHOUT_TRIGGERS: Steps = &[
+    ("SET session_replication_role = replica", Err("it is always 'origin'")),
+    ("CREATE TABLE checked (k INT REFERENCES de)", Ok("")),
+    ("ALTER TABLE de DISABLE TRIGGER ALL", Ok("")),
+    ("CREATE TABLE cascaded (k INT REFERENCES de ON DELETE CASCADE)", Ok("")),
+    ("ALTER TABLE de DISABLE TRIGGER ALL", Err("would not stop the actions")),
+    ("ALTER TABLE cascaded DISABLE TRIGGER ALL", Ok("")),
 ];
 
 /// `t` has the row (1, 10).
@@ -175,7 +186,7 @@ fn clauses_have_their_effect_or_are_refused() {
             ensure!(outcome.as_ref().is_err_and(|failure| failure.kind() == *kind), "{sql}: {outcome:?}");
         }
         check(&client, KEPT).await?;
-        check(&client, COLLATIONS).await?;
+        check(&client, &[COLLATIONS, WITHOUT_TRIGGERS].concat()).await?;
         ensure!(client.query("DELETE FROM s.t WHERE id = 2 RETURNING s.t.*").await?.rows() == 1);
         ensure!(client.query("SHOW FUNCTIONS LIKE 'it''s'").await?.rows() == 0);
         for sql in [

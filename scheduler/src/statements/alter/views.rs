@@ -13,8 +13,8 @@ use ancho_core::{
     spec::query::StoredQuery,
 };
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::collations::OnlyDefining;
 use ancho_planner::catalog::{
+    collations::OnlyDefining,
     names::Names,
     views::{ViewQuery, with_columns},
 };

@@ -193,8 +193,8 @@ impl IndexStatement {
                 if *if_exists && !engine.state().await?.has_relation(table) {
                     return Ok(0);
                 }
-                let tune = |_: &ClusterState, table: &Table, change: &mut ConstraintChange| {
-                    changes.iter().try_for_each(|tuning| tuning.check(table))?;
+                let tune = |state: &ClusterState, table: &Table, change: &mut ConstraintChange| {
+                    changes.iter().try_for_each(|tuning| tuning.check(state, table))?;
                     changes.iter().for_each(|tuning| tuning.apply(&mut change.constraints.details));
                     Ok(())
                 };

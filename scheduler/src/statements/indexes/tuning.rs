@@ -1,6 +1,6 @@
 //! Clauses that only tune PostgreSQL. Each gives a notice, and is stored if a dump would show it.
 use ancho_control::state::{
-    CONSTRAINTS, Constraints, NewTable, Table, TableName,
+    CONSTRAINTS, ClusterState, Constraints, KeyAction, NewTable, Table, TableName,
     details::{Details, Included, ReplicaIdentity},
 };
 use ancho_core::{
@@ -62,6 +62,8 @@ pub enum Tuning {
     ReplicaIdentity(Option<ReplicaIdentity>),
     Column(String, OfColumn),
     Include(Included),
+    /// In PostgreSQL, `DISABLE TRIGGER ALL` suspends foreign keys too.
+    NoTriggers,
     /// It concerns something that does not exist here, such as a tablespace.
     Nothing,
 }
@@ -166,8 +168,8 @@ impl Tuning {
             ("REPLICA IDENTITY DEFAULT", Self::ReplicaIdentity(None)),
             ("REPLICA IDENTITY FULL", Self::ReplicaIdentity(Some(ReplicaIdentity::Full))),
             ("REPLICA IDENTITY NOTHING", Self::ReplicaIdentity(Some(ReplicaIdentity::Nothing))),
-            // No table has a trigger, and no foreign key is enforced.
-            ("DISABLE TRIGGER ALL", Self::Nothing),
+            ("DISABLE TRIGGER ALL", Self::NoTriggers),
+            // No table has a trigger.
             ("DISABLE TRIGGER USER", Self::Nothing),
             ("ENABLE TRIGGER ALL", Self::Nothing),
             ("ENABLE TRIGGER USER", Self::Nothing),
@@ -194,9 +196,19 @@ impl Tuning {
         })
     }
 
-    /// Checks that the table has what it names.
-    pub(super) fn check(&self, table: &Table) -> Result<()> {
+    /// Checks that the table has what it names, and that no row changes because it has no effect.
+    pub(super) fn check(&self, state: &ClusterState, table: &Table) -> Result<()> {
+        let only_checks = |action| matches!(action, KeyAction::NoAction | KeyAction::Restrict);
         match self {
+            Self::NoTriggers => {
+                let acting = state
+                    .links_to(table.id)
+                    .find(|link| !only_checks(link.on_delete()) || !only_checks(link.on_update()));
+                acting.map_or(Ok(()), |link| Err(Error::unsupported(format!(
+                    "DISABLE TRIGGER ALL would not stop the actions of foreign key {} of table {}; make that key NOT ENFORCED",
+                    link.name, link.child.name
+                ))))
+            }
             Self::ClusterOn(Some(index)) | Self::ReplicaIdentity(Some(ReplicaIdentity::Index(index)))
                 if !table.has_index(index) =>
             {
@@ -225,7 +237,7 @@ impl Tuning {
                 details.forget_key(included.is_primary, &included.key);
                 details.included.push(included.clone());
             }
-            Self::Nothing => {}
+            Self::NoTriggers | Self::Nothing => {}
         }
     }
 }
