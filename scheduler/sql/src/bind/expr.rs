@@ -107,7 +107,8 @@ impl Binder<'_> {
     /// A part of an expression.
     pub(super) fn expr(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         self.step()?;
-        let (numbers, beside) = (self.numbers, take(&mut self.nesting));
+        let (numbers, beside, is_operand) = (self.numbers, take(&mut self.nesting), self.is_operand);
+        self.is_operand = super::zones::computes(written, is_operand);
         let bound = match numbers != Numbers::Exact && scope.keys.contains(&written) {
             true => self.group_key_among_doubles(written, scope),
             false => {
@@ -115,8 +116,9 @@ impl Binder<'_> {
                 with_stack(|| self.expanded(written, scope))
             }
         };
-        self.numbers = numbers;
+        (self.numbers, self.is_operand) = (numbers, is_operand);
         self.nesting.include(beside);
+        let bound = if is_operand { bound.map(|value| self.in_session_zone(value, scope.schema)) } else { bound };
         let checked = match bound {
             Ok(expr) if self.is_locating => self.check_types(&expr, written, scope).map(|()| expr),
             other => other,
@@ -167,6 +169,10 @@ impl Binder<'_> {
     }
 
     fn expansion(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Option<Box<ast::Expr>>> {
+        if let Some(long) = self.truncation_in_zone(written)? {
+            self.naming.is_as_written = true;
+            return Ok(Some(Box::new(long)));
+        }
         let short = match (self.respelled(written, scope)?, written) {
             (Some(respelled), _) => return Ok(Some(Box::new(respelled))),
             (None, ast::Expr::Function(call)) => shorthands::expanded(written)?.or_else(|| calls::chosen_default(call)),
@@ -214,14 +220,14 @@ impl Binder<'_> {
 
     /// Applies the typed rules of the dialect to a node.
     pub(super) fn adapted(&self, mut expr: Expr, scope: &Scope<'_>) -> Result<Expr> {
+        self.adapt_times(&mut expr, scope.schema);
         if !self.is_postgresql() {
-            return Ok(expr);
+            return self.with_former_zones(expr, scope.schema);
         }
         self.show_operands(&mut expr, scope.schema)?;
         self.order_enum_lists(&mut expr, scope)?;
-        let zone = self.session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00");
-        let expr = typed::adapt(expr, scope.schema, zone)?;
-        Ok(self.with_registered_type(expr, scope.schema))
+        let expr = typed::adapt(expr, scope.schema, self.session_zone())?;
+        self.with_former_zones(self.with_registered_type(expr, scope.schema), scope.schema)
     }
 
     /// A value that is no position or count, so that a number has its own type.

@@ -5,7 +5,7 @@
 //! * `statement`, `query`, `cte`, `search`, `set_ops` and `values` bind whole queries.
 //! * `from`, `join`, `table_functions` and `pivot` bind `FROM`, and `protected` applies row policies and column grants.
 //! * `select` orders the steps of a `SELECT`: `items`, `group`, `window`, `unnest` and `order`.
-//! * `expr` binds expressions, with `literals`, `parameters`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas`, `nesting`, `rows` and `forms`.
+//! * `expr` binds expressions, with `literals`, `parameters`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas`, `nesting`, `rows`, `zones` and `forms`.
 //!
 //! Each node gets the typed rules of its [dialect](crate::dialect). A form that is short for another one is expanded where
 //! it is met; the statement's tree never changes. Plan columns keep their written names, unless two would clash.
@@ -47,6 +47,7 @@ mod unnest;
 mod uuid_lists;
 mod values;
 mod window;
+pub(crate) mod zones;
 
 use std::{
     collections::{HashMap, HashSet, hash_map::Entry},
@@ -205,6 +206,8 @@ struct Binder<'a> {
     given_types: Option<Arc<GivenTypes>>,
     /// Inside a `VALUES` that no table gives its types.
     is_in_values: bool,
+    /// Whether the form around the current expression computes with its value.
+    is_operand: bool,
     insertion: Insertion,
     /// Whether any value so far has a type that DataFusion takes for a plain string.
     has_text_types: bool,
@@ -252,6 +255,7 @@ impl<'a> Binder<'a> {
             has_parameters: false,
             given_types: session.config().get_extension(),
             is_in_values: false,
+            is_operand: false,
             insertion: Insertion::default(),
             has_text_types: false,
             subquery_types: Vec::new(),

@@ -51,7 +51,9 @@ impl Binder<'_> {
     pub(super) fn query(&mut self, query: &ast::Query, role: Role<'_>, outer: Option<&Scope<'_>>) -> Result<Relation> {
         checkpoint()?;
         let (ctes, naming) = (self.ctes.len(), take(&mut self.naming));
+        let is_operand = take(&mut self.is_operand);
         let rows = with_stack(|| self.query_in_scope(query, role, outer)).at(|| query.span());
+        self.is_operand = is_operand;
         self.ctes.truncate(ctes);
         let is_as_written = self.naming.is_as_written || naming.is_as_written;
         self.naming = naming;

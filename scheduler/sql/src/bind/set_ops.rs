@@ -32,7 +32,9 @@ impl Binder<'_> {
         if is_all {
             (left, right) = (self.distinct_by_value(left)?, self.distinct_by_value(right)?);
         }
-        if matches!(quantifier, AllByName | ByName | DistinctByName) {
+        let is_by_name = matches!(quantifier, AllByName | ByName | DistinctByName);
+        self.unify_sides([&mut left, &mut right], is_by_name)?;
+        if is_by_name {
             return if op == SetOperator::Union {
                 by_name(left, right, is_all)
             } else {

@@ -78,6 +78,9 @@ impl Binder<'_> {
                 self.read_literals(rows.iter_mut().map(|row| &mut row[at]).collect(), scope);
             }
         }
+        for at in (0..width).filter(|_| targets.is_none()) {
+            self.unify_times(rows.iter_mut().map(|row| &mut row[at]).collect(), &none);
+        }
         if self.is_postgresql() && targets.is_none() {
             for at in 0..width {
                 self.read_times_and_booleans(rows.iter_mut().map(|row| &mut row[at]).collect(), scope)?;

@@ -166,6 +166,7 @@ pub(super) fn attempted(TryCast { mut expr, field }: TryCast, schema: &DFSchema)
 
 /// The value as a dialect stores it in a column of a type.
 pub fn assigned(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Result<Expr> {
+    let value = crate::bind::zones::assignable(dialect, value, to, schema);
     let value = if dialect.is_postgresql() { converted(value, to, schema) } else { value };
     value.cast_to(to, schema)
 }

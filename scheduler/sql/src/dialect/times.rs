@@ -43,7 +43,7 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
         // The offset of `make_timestamptz`, which counts east.
         (zones::NAME, [_, Expr::ScalarFunction(zone)])
             if zone.name() == named_cast::NAME && zone.args.last().and_then(text_of) == Some("east") => {}
-        (zones::NAME, [_, zone]) if !type_of(zone, schema).is_temporal() => {
+        (zones::NAME | zones::TRUNCATION, [.., zone]) if !type_of(zone, schema).is_temporal() => {
             *zone = call("ancho_pg_zone", vec![take(zone)])?
         }
         // The engine's function has a year 0.
