@@ -137,7 +137,7 @@ impl Inserts {
             Ok(rows) => rows,
             Err(Miss::Unfit) => return None,
             Err(Miss::NeedsSession) => {
-                let template = Arc::clone(&template);
+                let (template, state) = (Arc::clone(&template), Arc::clone(&state));
                 let in_session = move |engine: StatementContext| async move {
                     let attempt = engine.attempt(&state, PlanOptions::default())?;
                     Ok(template.rows.rows(&values, 1, Some(attempt.session())).ok())
