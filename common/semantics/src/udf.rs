@@ -67,7 +67,7 @@ impl Udf {
         Self { operator: Some(operator), ..self }
     }
 
-    /// A call is named like its only argument.
+    /// A call is named like its first argument.
     pub(crate) fn named_as_argument(self) -> Self {
         self.named_as_operator("")
     }
@@ -105,6 +105,7 @@ impl ScalarUDFImpl for Udf {
     fn schema_name(&self, args: &[Expr]) -> Result<String> {
         let names: Vec<String> = args.iter().map(|argument| argument.schema_name().to_string()).collect();
         Ok(match self.operator {
+            Some("") => names.into_iter().next().unwrap_or_default(),
             Some(operator) => names.join(operator),
             None => format!("{}({})", self.name, names.join(",")),
         })

@@ -13,7 +13,8 @@ use std::sync::Arc;
 
 use ancho_core::{
     calendar::{infinity, instants::is_utc},
-    error::{Error, Result},
+    convert::type_name,
+    error::{Condition, Error, Result},
     literals,
     postgres::PgType,
     storable::is_text,
@@ -158,6 +159,12 @@ pub(crate) fn fit_in_zone(
             || (column.data_type().is_floating() && field.data_type().is_floating());
         // In `date - ?` a number is a number of days, not the date so many days after 1970.
         let is_amount = operator.is_some() && field.data_type().is_temporal();
+        if !is_amount && target.is_temporal() && column.data_type().is_numeric() && column.null_count() < column.len() {
+            let (position, wanted) = (index + 1, type_name(target));
+            let message =
+                format!("parameter ${position} is a number where {wanted} is needed; bind such a value or a string");
+            return Err(Error::invalid(message).with(Condition::TypeMismatch));
+        }
         let fitted = match (fit(column, target), kind) {
             _ if is_fraction || is_amount || depends_on_zone(column.data_type(), target) => Arc::clone(column),
             (Err(_), _) if operator.is_some() || are_alike => Arc::clone(column),

@@ -67,6 +67,5 @@ pub fn unify_numbers(plan: LogicalPlan) -> Result<LogicalPlan> {
             floats::target(own, all, usage).or_else(|| narrow_decimals::target(own, all, usage)).or_else(of_times)
         })
     };
-    let computed = set_operations::computed_columns(&plan)?;
-    operands::convert_with(plan, convert, &|join| set_operations::widen_result(join, &computed))
+    operands::convert_with(plan, convert, &set_operations::widen_result)
 }

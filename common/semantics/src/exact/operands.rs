@@ -282,7 +282,7 @@ fn in_union(Union { inputs, schema }: Union, target: Conversion) -> Result<Trans
         // Until type coercion a union has the types of its first branch, which would mislead the operators above it.
         let types = branches.iter().zip(&inputs).map(|(row, input)| row.get(index)?.get_type(input.schema()).ok());
         let common = types.reduce(|a, b| type_union_coercion(&a?, &b?)).flatten();
-        let may_widen = converted || widens(field.data_type());
+        let may_widen = converted || widens(field.data_type()) || matches!(common, Some(DataType::Interval(_)));
         if let Some(common) = common.filter(|common| (may_widen || widens(common)) && common != field.data_type()) {
             *field = Arc::new(field.as_ref().clone().with_data_type(common));
             changed = true;

@@ -1,15 +1,9 @@
-//! The result types of `INTERSECT` and `EXCEPT`. DataFusion plans them as joins, which have the types of the left input.
-//!
-//! Those hold every value, and released clients rely on them. So only a column that is computed with gets the common type.
-use std::{collections::HashSet, slice, sync::Arc};
+//! The result types of `INTERSECT` and `EXCEPT`. DataFusion plans them as joins, which would have the types of the left input.
+use std::{slice, sync::Arc};
 
-use ancho_core::{
-    expressions::compares,
-    tree::{PlanTree, Tree},
-};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, TimeUnit};
 use datafusion::{
-    common::{JoinType, NullEquality, tree_node::TreeNodeRecursion},
+    common::{JoinType, NullEquality},
     error::Result,
     logical_expr::{Distinct, Expr, Join, LogicalPlan, cast, type_coercion::binary::type_union_coercion},
 };
@@ -27,71 +21,14 @@ pub fn is_set_operation(join: &Join) -> bool {
         && join.left.schema().fields().len() == join.right.schema().fields().len()
 }
 
-/// The names of those columns of set operations whose values reach an expression that depends on their type.
-pub(super) fn computed_columns(plan: &LogicalPlan) -> Result<HashSet<String>> {
-    let (mut names, mut computed) = (HashSet::new(), HashSet::new());
-    let end = plan.apply_plans(|node| match node {
-        LogicalPlan::Join(join) if is_set_operation(join) => Ok(TreeNodeRecursion::Stop),
-        _ => Ok(TreeNodeRecursion::Continue),
-    })?;
-    if end != TreeNodeRecursion::Stop {
-        return Ok(computed);
-    }
-    plan.apply_plans(|node| {
-        let is_by_position = match node {
-            LogicalPlan::Join(join) if is_set_operation(join) => {
-                // Now, since the operators below may add the same names.
-                computed.extend(
-                    join.schema.fields().iter().map(|own| own.name().clone()).filter(|own| names.contains(own)),
-                );
-                true
-            }
-            LogicalPlan::RecursiveQuery(_) | LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => true,
-            _ => false,
-        };
-        for input in node.inputs().into_iter().filter(|_| is_by_position) {
-            for (own, source) in node.schema().fields().iter().zip(input.schema().fields()) {
-                if names.contains(own.name()) {
-                    names.insert(source.name().clone());
-                }
-            }
-        }
-        node.apply_expressions(|expr| expr.apply(|part| add_operands(part, &mut names)))
-    })?;
-    Ok(computed)
-}
-
-fn add_operands(expr: &Expr, names: &mut HashSet<String>) -> Result<TreeNodeRecursion> {
-    let is_computed = match expr {
-        Expr::Alias(alias) => names.contains(&alias.name),
-        Expr::BinaryExpr(pair) => !compares(pair.op),
-        Expr::Between(_) | Expr::GroupingSet(_) | Expr::InList(_) | Expr::InSubquery(_) => false,
-        Expr::IsNotNull(_) | Expr::IsNull(_) | Expr::SetComparison(_) => false,
-        _ => true,
-    };
-    if !is_computed {
-        return Ok(TreeNodeRecursion::Continue);
-    }
-    expr.apply_children(|operand| {
-        match operand {
-            Expr::Column(column) | Expr::OuterReferenceColumn(_, column) => _ = names.insert(column.name.clone()),
-            Expr::ScalarSubquery(query) => {
-                names.extend(query.subquery.schema().fields().iter().map(|own| own.name().clone()));
-            }
-            _ => {}
-        }
-        Ok(TreeNodeRecursion::Continue)
-    })
-}
-
-/// If the join is a set operation, casts these columns of its left input to the types of both. Returns whether it did.
-pub(super) fn widen_result(join: &mut Join, computed: &HashSet<String>) -> Result<bool> {
+/// If the join is a set operation, casts the columns of its left input to the types of both. Returns whether it did.
+pub(super) fn widen_result(join: &mut Join) -> Result<bool> {
     if !is_set_operation(join) {
         return Ok(false);
     }
     let [left, right] = [&join.left, &join.right].map(|input| Arc::clone(input.schema()));
     convert_left(join, &|index, column| {
-        let own = Some(left.field(index)).filter(|own| computed.contains(own.name()))?.data_type();
+        let own = left.field(index).data_type();
         let result = result_type(own, right.field(index).data_type()).filter(|result| result != own)?;
         Some(cast(column, result))
     })

@@ -3,6 +3,7 @@ mod maps;
 mod pieces;
 mod sequence;
 mod subscripts;
+mod sum;
 
 use std::sync::Arc;
 
@@ -41,7 +42,8 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("ancho_like_any", &[Text, Texts, Boolean], DataType::Boolean, |a, n| like_any(a, n, false)),
         Scalar::new("ancho_ilike_any", &[Text, Texts, Boolean], DataType::Boolean, |a, n| like_any(a, n, true)),
     ];
-    let others = maps::functions().into_iter().chain(pieces::functions()).chain([sequence::function()]);
+    let others =
+        maps::functions().into_iter().chain(pieces::functions()).chain([sequence::function(), sum::function()]);
     all.into_iter().map(Scalar::function).chain(others).chain(subscripts::functions()).collect()
 }
 

@@ -26,6 +26,7 @@ pub mod enums;
 mod epochs;
 pub mod excluding;
 mod foreign_formats;
+pub mod fraction_formats;
 pub mod identity_value;
 pub mod json;
 pub mod like;
@@ -90,6 +91,9 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         year_bounds::date_part_within_bounds(),
         named_cast::named_cast(),
         interval_length::interval_length(),
+        interval_length::sortable(),
+        interval_length::from_sortable(),
+        fraction_formats::function(),
         sign::function(),
         assertion::assert(),
         version::function(),

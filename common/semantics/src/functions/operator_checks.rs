@@ -63,7 +63,7 @@ fn check(binary: &mut BinaryExpr, schema: &DFSchema) -> Result<bool> {
         }
         // It cannot mean a power here: it binds less than `*` and `+`.
         if op == BitwiseXor {
-            let message = "^ is the exclusive or of integers; write power(x, y) for a power";
+            let message = "XOR is the exclusive or of integers; write power(x, y) for a power";
             return Err(Error::invalid(message).with(Condition::TypeMismatch).into());
         }
         *operand = whole_number().call(vec![std::mem::take(operand)]);

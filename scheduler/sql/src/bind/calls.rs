@@ -9,7 +9,7 @@ use ancho_core::{
 };
 use ancho_semantics::{
     dialect::time::{untyped, zones},
-    functions::{json, uuids},
+    functions::{fraction_formats, json, uuids},
 };
 use datafusion::{
     common::TableReference,
@@ -132,11 +132,20 @@ impl Binder<'_> {
         if name == "map" && !values.is_empty() && !(values.len() == 2 && values.iter().all(is_list)) {
             return self.map_of_pairs(values);
         }
+        let exact = self.exact_sum(function.name(), &values, scope.schema)?;
+        let function = exact.as_deref().unwrap_or(function);
         let is_alias = name != function.name();
         self.nesting.aliases += usize::from(is_alias);
         let is_named = !is_alias || self.nesting.aliases < NESTED_ALIASES;
-        let alias = is_named.then(|| self.called_as(name, function.name(), &values));
+        // The arguments of `array_has_any` are about to change.
+        let own = if name == "array_has_any" { "" } else { function.name() };
+        let alias = is_named.then(|| self.called_as(name, own, &values));
         self.ignore_null_elements(name, &mut values, scope)?;
+        if fraction_formats::READERS.contains(&function.name()) && !self.dialect.is_former() {
+            for format in values.iter_mut().skip(1) {
+                *format = fraction_formats::for_chrono(std::mem::take(format))?;
+            }
+        }
         let call = function.call(values);
         Ok(match alias {
             Some(alias) => alias(call),

@@ -8,7 +8,10 @@ use ancho_core::{
     postgres::{Base, PgType},
 };
 use ancho_semantics::{
-    dialect::binary_names::BinaryNames,
+    dialect::{
+        binary_names::BinaryNames,
+        conversions::{self, without_rounding},
+    },
     exact::named_cast::named_cast,
     functions::{dates::rounded_to, json},
     workarounds::float_precision::FloatPrecision,
@@ -17,6 +20,7 @@ use arrow::datatypes::{
     DECIMAL_DEFAULT_SCALE, DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, Field, FieldRef, IntervalUnit,
     TimeUnit,
 };
+use datafusion::common::DFSchema;
 use datafusion::logical_expr::{
     Cast, Expr, ExprSchemable, TryCast, cast, lit,
     planner::TypePlanner,
@@ -32,6 +36,7 @@ use super::{
     expr::argument,
     literals::quoted_long_number,
     scope::Scope,
+    time_checks::check_assignment,
     types::SqlType,
 };
 use crate::{
@@ -39,7 +44,7 @@ use crate::{
     dialect::{
         assigned,
         numbers::{text_of, type_of},
-        refusals, spellings,
+        prepared, refusals, spellings,
     },
     logical::text_types::declared::cast_label,
     syntax,
@@ -125,7 +130,8 @@ impl Binder<'_> {
             {
                 value = *rounded.expr;
             }
-            return self.adapted(Expr::TryCast(TryCast::new_from_field(Box::new(value), to)), scope);
+            let attempt = self.adapted(Expr::TryCast(TryCast::new_from_field(Box::new(value), to)), scope)?;
+            return self.as_released(attempt, scope.schema);
         }
         if self.is_postgresql()
             && PgType::of(&to).base == Base::Char
@@ -153,7 +159,41 @@ impl Binder<'_> {
         {
             value = cast(value, DataType::Timestamp(TimeUnit::Second, zone.clone()));
         }
-        self.adapted(Expr::Cast(Cast::new_from_field(Box::new(value), to)), scope)
+        self.as_released(self.adapted(Expr::Cast(Cast::new_from_field(Box::new(value), to)), scope)?, scope.schema)
+    }
+
+    /// In SQL that 0.3.0 stored, a cast cuts a fraction off.
+    pub(super) fn as_released(&self, cast: Expr, schema: &DFSchema) -> Result<Expr> {
+        Ok(if self.dialect.is_former() { without_rounding(cast, schema, self.has_mixed_numbers)? } else { cast })
+    }
+
+    /// Takes the types of the branches of a `CASE` or a set operation.
+    pub(super) fn note_mixed_numbers(&mut self, types: impl Iterator<Item = DataType>) {
+        if self.dialect.is_former() {
+            let (integers, others): (Vec<_>, Vec<_>) =
+                types.filter(DataType::is_numeric).partition(DataType::is_integer);
+            self.has_mixed_numbers |= !integers.is_empty() && !others.is_empty();
+        }
+    }
+
+    /// `ancho_assign(value, 'Arrow type')`, by which rewritten statements give a value the type of its column.
+    pub(super) fn assignment(&mut self, call: &ast::Function, scope: &Scope<'_>) -> Result<Expr> {
+        let arrow_cast = self.function("arrow_cast")?;
+        let mut values = self.arguments(arrow_cast.name(), arrow_cast.signature(), call, scope)?;
+        if let [value, name] = values.as_mut_slice()
+            && let Some(to) = text_of(name).and_then(|name| name.parse::<DataType>().ok())
+            && !self.dialect.is_former()
+        {
+            let from = type_of(value, scope.schema);
+            check_assignment(&from, &to)?;
+            *value = prepared(self.dialect, std::mem::take(value), &to, scope.schema)?;
+            // The PostgreSQL protocol types a parameter by the call around it.
+            let may_be_number = from.is_numeric() || (from.is_null() && !self.is_postgresql());
+            if may_be_number && (to.is_integer() || to == DataType::Float32) {
+                *value = conversions::converted(std::mem::take(value), &to)?;
+            }
+        }
+        self.adapted(arrow_cast.call(values), scope)
     }
 
     /// Cuts a string to the length of its type, and notes the type.

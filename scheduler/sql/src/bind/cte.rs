@@ -14,7 +14,7 @@ use datafusion::{
     common::TableReference,
     datasource::provider_as_source,
     logical_expr::{
-        Expr, LogicalPlan, LogicalPlanBuilder,
+        Expr, LogicalPlan, LogicalPlanBuilder, cast,
         sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, Spanned},
         try_cast,
     },
@@ -93,10 +93,26 @@ impl Binder<'_> {
             .iter_mut()
             .zip(&next.columns)
             .for_each(|(own, other)| own.sql_type = own.sql_type.common(other.sql_type));
+        next.plan = self.in_first_types(next.plan, &start.plan)?;
         next.plan = with_nullable_tests(next.plan, &start.plan)?;
         let is_distinct = !matches!(quantifier, SetQuantifier::All | SetQuantifier::AllByName);
         let plan = LogicalPlanBuilder::from(start.plan).to_recursive_query(name.to_owned(), next.plan, is_distinct)?;
         Ok(Relation::in_plan(start.columns, plan.build()?))
+    }
+
+    /// DataFusion casts the second term to the types of the first. Only the casts of SQL that 0.3.0 stored are added here.
+    fn in_first_types(&self, next: LogicalPlan, start: &LogicalPlan) -> Result<LogicalPlan> {
+        let mut values = Vec::new();
+        for ((table, field), first) in next.schema().iter().zip(start.schema().fields()) {
+            self.check_meeting([field, first].map(|own| own.data_type().clone()), Condition::TypeMismatch)?;
+            let plain = cast((table, field).into(), first.data_type().clone());
+            let released = self.as_released(plain.clone(), next.schema())?;
+            values.push(match released == plain {
+                true => Expr::from((table, field)),
+                false => released.alias_qualified(table.cloned(), field.name()),
+            });
+        }
+        if values.iter().all(|value| matches!(value, Expr::Column(_))) { Ok(next) } else { project(next, values) }
     }
 
     /// The second term, and whether it reads the rows of the previous round in its `FROM`.

@@ -220,6 +220,7 @@ impl Binder<'_> {
 
     /// Applies the typed rules of the dialect to a node.
     pub(super) fn adapted(&self, mut expr: Expr, scope: &Scope<'_>) -> Result<Expr> {
+        self.check_operands(&expr, scope.schema)?;
         self.adapt_times(&mut expr, scope.schema);
         if !self.is_postgresql() {
             return self.with_former_zones(expr, scope.schema);
@@ -309,6 +310,7 @@ impl Binder<'_> {
                 let op = if is_negated { Operator::IsNotDistinctFrom } else { Operator::IsDistinctFrom };
                 let test = binary_expr(*part(left)?, op, *part(right)?);
                 if !syntax::is_string(left) && !syntax::is_string(right) {
+                    self.check_operands(&test, scope.schema)?;
                     return Ok(test);
                 }
                 test
@@ -323,7 +325,10 @@ impl Binder<'_> {
                 let operand = operand.as_deref().map(&mut part).transpose()?;
                 let branches = conditions.iter().map(|when| Ok((part(&when.condition)?, part(&when.result)?)));
                 let branches = branches.collect::<Result<_>>()?;
-                Expr::Case(Case::new(operand, branches, else_result.as_deref().map(part).transpose()?))
+                let case = Case::new(operand, branches, else_result.as_deref().map(part).transpose()?);
+                let results = case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
+                self.note_mixed_numbers(results.map(|result| numbers::type_of(result, scope.schema)));
+                Expr::Case(case)
             }
             _ => return self.call(written, scope),
         };

@@ -152,6 +152,7 @@ impl Binder<'_> {
             ("row", _) if self.is_postgresql() && !arguments_of(call).is_empty() => {
                 self.written_row(arguments_of(call), scope)?
             }
+            ("ancho_assign", _) => self.assignment(call, scope)?,
             ("make_map", _) => {
                 let pairs = self.arguments(name, self.function("map")?.signature(), call, scope)?;
                 self.map_of_pairs(pairs)?
@@ -240,6 +241,9 @@ impl Binder<'_> {
         let written = Vec::from_iter(arguments_of(call).iter().filter_map(plain));
         let mut links =
             written.first().copied().and_then(shorthands::literal).and_then(Link::decode).unwrap_or_default();
+        if links.contains(&Link::BitXor) {
+            self.check_caret()?;
+        }
         let is_concat = links.iter().all(|link| *link == Link::Concat);
         let (mut is_divided, mut values) = (self.numbers == Numbers::Terms, Vec::new());
         self.numbers = self.numbers.inside(&ast::Expr::Tuple(Vec::new()));

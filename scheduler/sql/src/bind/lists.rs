@@ -1,11 +1,15 @@
 //! What the functions of lists take and return, for NULLs and for the element types that Arrow's do not tell apart.
+use std::sync::Arc;
+
+use ancho_core::schema::item_of;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::DFSchema,
-    logical_expr::{Expr, ExprSchemable},
+    logical_expr::{Expr, ExprSchemable, ScalarUDF},
 };
 
 use super::{Binder, error::Result, scope::Scope};
+use crate::dialect::numbers::type_of;
 
 /// The function that a subscript becomes.
 pub(super) const ELEMENT: &str = "array_element";
@@ -49,12 +53,31 @@ pub(super) fn is_list(value: &Expr, schema: &DFSchema) -> bool {
 }
 
 impl Binder<'_> {
+    /// `list_sum` of integers and decimals is another function.
+    pub(super) fn exact_sum(
+        &self,
+        function: &str,
+        values: &[Expr],
+        schema: &DFSchema,
+    ) -> Result<Option<Arc<ScalarUDF>>> {
+        let ("array_sum", [list]) = (function, values) else { return Ok(None) };
+        let is_exact = item_of(&type_of(list, schema))
+            .is_some_and(|item| item.data_type().is_integer() || item.data_type().is_decimal());
+        (is_exact && !self.dialect.is_former()).then(|| self.function("ancho_exact_list_sum")).transpose()
+    }
+
     /// Under DuckDB's names, a NULL element is not looked for, and a NULL list has nothing in common with another.
+    /// Under no name do two lists overlap by a NULL.
     pub(super) fn ignore_null_elements(&mut self, name: &str, values: &mut [Expr], scope: &Scope<'_>) -> Result<()> {
-        let ("list_has_all" | "list_has_any" | "list_intersect", [_, sought]) = (name, values) else { return Ok(()) };
+        let ignores = match name {
+            "array_has_any" | "arrays_overlap" | "list_has_any" if !self.dialect.is_former() => true,
+            "list_has_all" | "list_has_any" | "list_intersect" => !self.is_postgresql(),
+            _ => false,
+        };
+        let (true, [_, sought]) = (ignores, values) else { return Ok(()) };
         let has_no_nulls = matches!(&*sought, Expr::ScalarFunction(call) if call.name() == "make_array"
             && call.args.iter().all(|element| element.as_literal().is_some_and(|own| !own.is_null())));
-        if self.is_postgresql() || has_no_nulls {
+        if has_no_nulls {
             return Ok(());
         }
         let is_typed = is_list(sought, scope.schema);

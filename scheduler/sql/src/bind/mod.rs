@@ -42,6 +42,7 @@ mod sought;
 mod statement;
 mod subqueries;
 mod table_functions;
+pub(crate) mod time_checks;
 mod types;
 mod unnest;
 mod uuid_lists;
@@ -211,6 +212,8 @@ struct Binder<'a> {
     insertion: Insertion,
     /// Whether any value so far has a type that DataFusion takes for a plain string.
     has_text_types: bool,
+    /// Whether a `CASE` or a set operation so far has both integers and fractions, so that its type is not final.
+    has_mixed_numbers: bool,
     /// The type of each scalar subquery that has such a type.
     subquery_types: Vec<(Arc<LogicalPlan>, SqlType)>,
     /// The calls without an alias in the `FROM` that is being bound.
@@ -258,6 +261,7 @@ impl<'a> Binder<'a> {
             is_operand: false,
             insertion: Insertion::default(),
             has_text_types: false,
+            has_mixed_numbers: false,
             subquery_types: Vec::new(),
             calls_in_from: Vec::new(),
             whole_rows: HashSet::new(),

@@ -120,6 +120,9 @@ impl Binder<'_> {
         if *op == BinaryOperator::Overlaps {
             return self.overlaps(left, right, scope);
         }
+        if *op == BinaryOperator::BitwiseXor {
+            self.check_caret()?;
+        }
         let numbers = if *op == BinaryOperator::Divide { Numbers::Terms } else { Numbers::Exact };
         // A string is read as a value of the other operand's type.
         let has_string = syntax::is_string(left) || syntax::is_string(right);
@@ -133,6 +136,14 @@ impl Binder<'_> {
         };
         let (left, right) = (operand(left)?, operand(right)?);
         self.operation(left, op, right, scope)
+    }
+
+    /// `^` is a power in PostgreSQL and DuckDB, and an exclusive or in other systems and in SQL that 0.3.0 stored.
+    pub(super) fn check_caret(&self) -> Result<()> {
+        match self.dialect.is_former() {
+            true => Ok(()),
+            false => invalid(Condition::UnknownFunction, "^ is ambiguous; write power(x, y) for a power, or x XOR y"),
+        }
     }
 
     /// An operator over bound operands.
@@ -365,6 +376,7 @@ impl Binder<'_> {
             Some(text) => cast(lit(text), list_of(&value.get_type(scope.schema)?)),
             None => self.expr(right, scope)?,
         };
+        self.check_meeting([&value, &list].map(|own| numbers::type_of(own, scope.schema)), Condition::UnknownFunction)?;
         if is_membership && self.row_fields(&value, scope.schema).is_some() {
             if let DataType::List(item) = list.get_type(scope.schema)?
                 && let Some(common) = comparison_coercion(&value.get_type(scope.schema)?, item.data_type())

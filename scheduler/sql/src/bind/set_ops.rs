@@ -3,6 +3,7 @@ use std::collections::HashSet;
 
 use ancho_core::error::Condition;
 use ancho_semantics::exact::{set_operations::is_set_operation, unify_numbers};
+use arrow::datatypes::Field;
 use datafusion::logical_expr::{
     Distinct, Expr, LogicalPlan, LogicalPlanBuilder, lit,
     sqlparser::ast::{SetExpr, SetOperator, SetQuantifier},
@@ -35,6 +36,11 @@ impl Binder<'_> {
         let is_by_name = matches!(quantifier, AllByName | ByName | DistinctByName);
         self.unify_sides([&mut left, &mut right], is_by_name)?;
         if is_by_name {
+            for own in left.plan.schema().fields() {
+                if let Some((_, other)) = right.plan.schema().fields().find(own.name()) {
+                    self.check_branches(own, other)?;
+                }
+            }
             return if op == SetOperator::Union {
                 by_name(left, right, is_all)
             } else {
@@ -54,6 +60,9 @@ impl Binder<'_> {
             let [left, right] = [left, right].map(|side| project(side.plan, vec![constant.clone()]).map(Relation::new));
             let rows = self.set_operation(left?, op, quantifier, right?)?;
             return project(rows.plan, Vec::new()).map(Relation::new);
+        }
+        for (own, other) in left.plan.schema().fields().iter().zip(right.plan.schema().fields()) {
+            self.check_branches(own, other)?;
         }
         self.read_branch(&mut left, &right)?;
         self.read_branch(&mut right, &left)?;
@@ -86,6 +95,13 @@ impl Binder<'_> {
             }
         }
         Ok(Relation::in_plan(columns, plan).settled())
+    }
+
+    /// Takes a column of each branch.
+    fn check_branches(&mut self, own: &Field, other: &Field) -> Result<()> {
+        let types = [own, other].map(|field| field.data_type().clone());
+        self.note_mixed_numbers(types.iter().cloned());
+        Ok(self.check_meeting(types, Condition::TypeMismatch)?)
     }
 
     /// Set operations without `ALL` remove the rows of equal texts. This follows a chain of them, for equal `JSONB` values.

@@ -23,6 +23,7 @@ use super::{
     error::{At, Result, invalid, unsupported},
     query::Role,
     scope::{Relation, of_names, project, table_name},
+    time_checks::check_assignment,
 };
 use crate::{dialect::input_order, logical::text_types, on_demand::plan_in_datafusion};
 
@@ -124,6 +125,7 @@ impl Binder<'_> {
             let (columns, values) = (targets.len(), rows.columns.len());
             return invalid(Condition::Syntax, format!("INSERT has {columns} columns, but {values} values for them"));
         }
+        check_columns(&rows.plan, targets)?;
         let mut values = Vec::new();
         for field in self.insertion.given(schema.fields(), targets.len()) {
             let value = match targets.iter().position(|target| Arc::ptr_eq(target, field)) {
@@ -175,7 +177,13 @@ impl Binder<'_> {
             let message = format!("the table has {} columns, but its query {}", columns.len(), rows.columns.len());
             return Err(Error::invalid(message).into());
         }
+        check_columns(&rows.plan, columns)?;
         let values = rows.columns.iter().zip(columns);
         project(rows.plan, values.map(|(own, to)| cast(own.value(), to.data_type().clone()).alias(to.name())).collect())
     }
+}
+
+fn check_columns(rows: &LogicalPlan, targets: &[FieldRef]) -> Result<()> {
+    let mut pairs = rows.schema().fields().iter().zip(targets);
+    Ok(pairs.try_for_each(|(own, to)| check_assignment(own.data_type(), to.data_type()))?)
 }

@@ -60,6 +60,7 @@ impl Binder<'_> {
             ast::Expr::InSubquery { expr, subquery, negated } => {
                 let value = Box::new(self.expr(expr, scope)?);
                 let test = Expr::InSubquery(InSubquery::new(value, self.one_column(subquery, scope)?, *negated));
+                self.check_operands(&test, scope.schema)?;
                 if syntax::is_string(expr) { self.adapted(test, scope) } else { Ok(test) }
             }
             ast::Expr::Subquery(query) => Ok(Expr::ScalarSubquery(self.one_column(query, scope)?)),
@@ -78,6 +79,7 @@ impl Binder<'_> {
         let rows = self.one_column(query, scope)?;
         let quantifier = if is_all { SetQuantifier::All } else { SetQuantifier::Any };
         let test = Expr::SetComparison(SetComparison::new(Box::new(self.expr(value, scope)?), rows, op, quantifier));
+        self.check_operands(&test, scope.schema)?;
         if syntax::is_string(value) { self.adapted(test, scope) } else { Ok(test) }
     }
 

@@ -47,12 +47,7 @@ pub(super) enum SqlType {
     Json,
     Jsonb,
     Uuid,
-    /// Only the elements of a declared list have their type outside of it. A column or a cast declares a list of JSON;
-    /// `ARRAY[…]` and `array_agg` do not, and keep their released meaning.
-    List {
-        of: Element,
-        is_declared: bool,
-    },
+    List(Element),
     Char(Option<u32>),
     VarChar(Option<u32>),
     /// With the ID of the type.
@@ -62,11 +57,7 @@ pub(super) enum SqlType {
 
 impl SqlType {
     /// A list that the statement makes of UUIDs.
-    pub(super) const UUIDS: Self = Self::declared_list(Element::Uuid);
-
-    const fn declared_list(of: Element) -> Self {
-        Self::List { of, is_declared: true }
-    }
+    pub(super) const UUIDS: Self = Self::List(Element::Uuid);
 
     fn of(declared: Option<Declared>, text: Option<TextType>) -> Self {
         match (declared, text) {
@@ -87,8 +78,8 @@ impl SqlType {
         match MarkedType::of(field) {
             Some(MarkedType::Enum(id)) => Self::Enum(id),
             Some(MarkedType::EnumList(id)) => Self::EnumList(id),
-            Some(MarkedType::JsonList) => Self::declared_list(Element::Json),
-            Some(MarkedType::JsonbList) => Self::declared_list(Element::Jsonb),
+            Some(MarkedType::JsonList) => Self::List(Element::Json),
+            Some(MarkedType::JsonbList) => Self::List(Element::Jsonb),
             _ => Self::of(Declared::of(field), TextType::of(field)),
         }
     }
@@ -104,7 +95,7 @@ impl SqlType {
                 Base::Jsonb => Element::Jsonb,
                 _ => return None,
             };
-            Some(Self::List { of, is_declared: declared::is_json_array(plan, at) })
+            Some(Self::List(of))
         };
         let enums = text_types::enums::of_columns(plan);
         let special = |at: usize| enums.get(at).copied().flatten().map(Self::of_enum).or_else(|| list(at));
@@ -116,7 +107,7 @@ impl SqlType {
         if let Self::EnumList(id) = self {
             return Self::Enum(id);
         }
-        let Self::List { of, is_declared: true } = self else { return Self::Arrow };
+        let Self::List(of) = self else { return Self::Arrow };
         match of {
             Element::Json => Self::Json,
             Element::Jsonb => Self::Jsonb,
@@ -130,18 +121,18 @@ impl SqlType {
     }
 
     fn is_json_list(self) -> bool {
-        matches!(self, Self::List { of: Element::Json | Element::Jsonb, .. })
+        matches!(self, Self::List(Element::Json | Element::Jsonb))
     }
 
     pub(super) fn is_jsonb_list(self) -> bool {
-        matches!(self, Self::List { of: Element::Jsonb, .. })
+        matches!(self, Self::List(Element::Jsonb))
     }
 
     pub(super) fn mark(self, field: &Field) -> Field {
         let field = field.clone();
         match self {
             _ if !field.data_type().is_string() => field,
-            Self::Arrow | Self::Untyped | Self::List { .. } | Self::EnumList(_) => field,
+            Self::Arrow | Self::Untyped | Self::List(_) | Self::EnumList(_) => field,
             Self::Enum(id) => MarkedType::Enum(id).mark(field),
             Self::Json => TextType::Json.mark(field),
             Self::Jsonb => Declared::Jsonb.mark(TextType::Json.mark(field)),
@@ -160,11 +151,7 @@ impl SqlType {
         match (self, other) {
             (Self::Untyped, known) | (known, Self::Untyped) => known,
             _ if self == other => self,
-            (Self::List { of, is_declared }, Self::List { of: too, is_declared: or })
-                if self.is_json_list() && other.is_json_list() =>
-            {
-                Self::List { of: if of == too { of } else { Element::Json }, is_declared: is_declared || or }
-            }
+            _ if self.is_json_list() && other.is_json_list() => Self::List(Element::Json),
             _ if self.is_json() && other.is_json() => Self::Json,
             _ => Self::Arrow,
         }
@@ -189,8 +176,8 @@ impl Binder<'_> {
     pub(super) fn type_of(&self, expr: &Expr, scope: &Scope<'_>) -> SqlType {
         let first = |values: &[Expr]| values.first().map_or(SqlType::Arrow, |value| self.type_of(value, scope));
         let list_of = |values: &[Expr]| match self.common_type(values.iter().collect(), scope) {
-            SqlType::Json => SqlType::List { of: Element::Json, is_declared: false },
-            SqlType::Jsonb => SqlType::List { of: Element::Jsonb, is_declared: false },
+            SqlType::Json => SqlType::List(Element::Json),
+            SqlType::Jsonb => SqlType::List(Element::Jsonb),
             SqlType::Uuid => SqlType::UUIDS,
             SqlType::Enum(id) => SqlType::EnumList(id),
             _ => SqlType::Arrow,
@@ -233,8 +220,8 @@ impl Binder<'_> {
                 _ if enums::returned(call).is_some() => enums::returned(call).map_or(SqlType::Arrow, SqlType::of_enum),
                 name if CHOICES.contains(&name) => self.common_type(call.args.iter().collect(), scope),
                 name if json::PARTS.contains(&name) && first(&call.args) == SqlType::Jsonb => SqlType::Jsonb,
-                json::ARRAY_CAST => SqlType::declared_list(Element::Json),
-                json::JSONB_ARRAY_CAST => SqlType::declared_list(Element::Jsonb),
+                json::ARRAY_CAST => SqlType::List(Element::Json),
+                json::JSONB_ARRAY_CAST => SqlType::List(Element::Jsonb),
                 uuids::ARRAY_CAST => SqlType::UUIDS,
                 ELEMENT => first(&call.args).element(),
                 "array_max" | "array_min" => match first(&call.args) {

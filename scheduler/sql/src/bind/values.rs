@@ -18,11 +18,12 @@ use datafusion::{
 
 use super::{
     Binder,
-    error::{Result, invalid},
+    error::{At, Result, invalid},
     expr::has,
     literals::{Numbers, is_float, quoted_long_number},
     query::Role,
     scope::{Relation, Scope},
+    time_checks::check_assignment,
 };
 use crate::dialect::numbers::{text_of, type_of, unconstrained};
 
@@ -66,6 +67,7 @@ impl Binder<'_> {
                 let value = self.with_doubles(*numbers, |binder| binder.output_value(cell, scope))?;
                 let value = self.finish(value, cell, scope)?;
                 if let Some(targets) = targets {
+                    check_assignment(&type_of(&value.expr, &none), targets[at].data_type()).at(|| value.span)?;
                     self.seek_in_assignment(&value.expr, &targets[at], scope, value.span)?;
                 }
                 let value = self.with_typed_cases(value.of_row("VALUES")?)?;
@@ -85,6 +87,9 @@ impl Binder<'_> {
             for at in 0..width {
                 self.read_times_and_booleans(rows.iter_mut().map(|row| &mut row[at]).collect(), scope)?;
             }
+        }
+        for at in (0..width).filter(|_| targets.is_none()) {
+            self.check_meeting(rows.iter().map(|row| type_of(&row[at], &none)), Condition::TypeMismatch)?;
         }
         let types =
             Vec::from_iter((0..width).map(|at| self.common_type(rows.iter().map(|row| &row[at]).collect(), scope)));

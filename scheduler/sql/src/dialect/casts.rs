@@ -7,7 +7,7 @@ use ancho_core::{
     postgres::{Base, PgType},
 };
 use ancho_semantics::{
-    dialect::time::infinite_functions::Operation,
+    dialect::{conversions::without_rounding, time::infinite_functions::Operation},
     functions::postgresql::{Function, without_offset},
 };
 use arrow::datatypes::{DataType, FieldRef, TimeUnit};
@@ -22,7 +22,7 @@ use super::{
     numbers::{WHOLE, replace, text_of, type_of, with_scale, without_exponent},
     times,
 };
-use crate::logical::text_types::declared::of_cast;
+use crate::{bind::time_checks::check_assignment, logical::text_types::declared::of_cast};
 
 /// The value in a form that the engine casts to `to` as PostgreSQL would cast the value itself.
 pub(super) fn converted(value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
@@ -164,42 +164,53 @@ pub(super) fn attempted(TryCast { mut expr, field }: TryCast, schema: &DFSchema)
     }
 }
 
-/// The value as a dialect stores it in a column of a type.
-pub fn assigned(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Result<Expr> {
-    let value = crate::bind::zones::assignable(dialect, value, to, schema);
-    let value = if dialect.is_postgresql() { converted(value, to, schema) } else { value };
-    value.cast_to(to, schema)
+/// The value in a form whose plain cast to `to` is what a dialect stores in such a column.
+pub(crate) fn prepared(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Result<Expr> {
+    Ok(if dialect.is_postgresql() { converted(value, to, schema) } else { value })
 }
 
-/// Converts in the casts by which the planner fits the rows of an `INSERT` to their table.
-pub fn assign_inserted(rows: LogicalPlan) -> Result<LogicalPlan> {
-    fn assign(value: &mut Expr, schema: &DFSchema) {
+/// The value as a dialect stores it in a column of a type.
+pub fn assigned(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Result<Expr> {
+    let from = type_of(&value, schema);
+    if !dialect.is_former() {
+        check_assignment(&from, to)?;
+    }
+    let value = prepared(dialect, value, to, schema)?.cast_to(to, schema)?;
+    if dialect.is_former() && from != *to { without_rounding(value, schema, false) } else { Ok(value) }
+}
+
+/// Converts in the casts by which the binder fits the rows of an `INSERT` to their table.
+pub fn assign_inserted(dialect: SqlDialect, rows: LogicalPlan) -> Result<LogicalPlan> {
+    fn assign(dialect: SqlDialect, value: &mut Expr, schema: &DFSchema) -> Result<()> {
         match value {
-            Expr::Alias(alias) => assign(&mut alias.expr, schema),
-            Expr::Cast(Cast { expr, field }) => replace(expr, |value| converted(value, field.data_type(), schema)),
+            Expr::Alias(alias) => assign(dialect, &mut alias.expr, schema)?,
+            Expr::Cast(Cast { expr, field }) => {
+                **expr = prepared(dialect, std::mem::take(&mut **expr), field.data_type(), schema)?
+            }
             _ => {}
         }
+        Ok(())
     }
     let LogicalPlan::Projection(mut projection) = rows else { return Ok(rows) };
-    projection.expr.iter_mut().for_each(|value| assign(value, projection.input.schema()));
+    projection.expr.iter_mut().try_for_each(|value| assign(dialect, value, projection.input.schema()))?;
     if matches!(*projection.input, LogicalPlan::Values(_)) {
         let none = DFSchema::empty();
         if let LogicalPlan::Values(list) = Arc::make_mut(&mut projection.input) {
-            list.values.iter_mut().flatten().for_each(|value| assign(value, &none));
+            list.values.iter_mut().flatten().try_for_each(|value| assign(dialect, value, &none))?;
         }
     }
     Ok(LogicalPlan::Projection(projection))
 }
 
 /// Converts the first columns of `rows` for those of a table.
-pub fn assign_columns(rows: LogicalPlan, table: &[FieldRef]) -> Result<LogicalPlan> {
-    let mut values = Vec::new();
-    for (index, column) in rows.schema().columns().into_iter().enumerate() {
-        let (name, value) = (column.name.clone(), Expr::Column(column));
-        values.push(match table.get(index).map(|field| converted(value.clone(), field.data_type(), rows.schema())) {
-            Some(other) if other != value => other.alias(name),
-            _ => value,
-        });
+pub fn assign_columns(dialect: SqlDialect, rows: LogicalPlan, table: &[FieldRef]) -> Result<LogicalPlan> {
+    let mut values = Vec::from_iter(rows.schema().columns().into_iter().map(Expr::Column));
+    for ((value, own), field) in values.iter_mut().zip(rows.schema().fields()).zip(table) {
+        check_assignment(own.data_type(), field.data_type())?;
+        let other = prepared(dialect, value.clone(), field.data_type(), rows.schema())?;
+        if other != *value {
+            *value = other.alias(own.name());
+        }
     }
     if values.iter().all(|value| matches!(value, Expr::Column(_))) {
         return Ok(rows);

@@ -28,4 +28,5 @@ mod texts;
 mod times;
 pub(crate) mod typed;
 
+pub(crate) use self::casts::prepared;
 pub use self::casts::{assign_columns, assign_inserted, assigned};

@@ -1,94 +1,103 @@
-//! Intervals that are compared or sorted by.
+//! Intervals that are compared, sorted or grouped by.
 //!
 //! The engine compares them month by month, then day by day: 40 days come before one month, and 24 hours are no day. So
 //! their lengths are compared instead, where a month has 30 days and a day 24 hours.
-use std::sync::Arc;
+//!
+//! This precedes decorrelation and the optimizer, whose own joins and groups must tell a month from 30 days.
+mod calls;
+mod groups;
 
-use ancho_core::{
-    expressions::compares,
-    storable::INTERVAL,
-    tree::{PlanTree, Tree},
-};
-use ancho_semantics::exact::interval_length::interval_length;
+use std::{mem::take, sync::Arc};
+
+use ancho_core::{error::Error, expressions::try_changed, tree::PlanTree};
+use ancho_semantics::exact::interval_length::{has_intervals, interval_length};
 use datafusion::{
-    arrow::datatypes::{DataType, Field},
     common::{
-        DFSchema, ScalarValue,
+        DFSchema, JoinConstraint,
         tree_node::{Transformed, TransformedResult},
     },
     error::Result,
-    logical_expr::{
-        Between, BinaryExpr, Expr, ExprSchemable, LogicalPlan, cast,
-        expr::{InList, Placeholder},
-        expr_rewriter::NamePreserver,
-        utils::merge_schema,
-    },
+    logical_expr::{Aggregate, Distinct, Expr, LogicalPlan, utils::merge_schema},
 };
+
+use self::calls::{interval_type, measure_as};
+use crate::dialect::numbers::type_of;
 
 /// The plan with lengths in place of such intervals. Output names stay.
 ///
 /// # Errors
-/// Only what rewriting a plan can raise.
+/// `Unsupported` for an operation that cannot go by length.
 pub fn measure(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let mut is_regrouped = false;
     plan.transform_plans_up(|node| {
+        let node = if is_regrouped { node.recompute_schema()? } else { node };
         let schema = merge_schema(&node.inputs());
-        let names = NamePreserver::new(&node);
-        let sorts = matches!(node, LogicalPlan::Sort(_));
-        node.map_exprs(|expr| {
-            let name = names.save(&expr);
-            let rewritten = expr.transform_up(|e| Ok(compared(e, &schema)))?;
-            if sorts {
-                let is_interval = matches!(rewritten.data.get_type(&schema), Ok(DataType::Interval(_)));
-                return Ok(if is_interval { Transformed::yes(length(rewritten.data, &schema)) } else { rewritten });
-            }
-            Ok(if rewritten.transformed { rewritten.update_data(|e| name.restore(e)) } else { rewritten })
-        })
+        let mut node = try_changed(node, |mut expr| {
+            let is_changed = calls::measure(&mut expr, &schema)?;
+            Ok(Transformed::new_transformed(expr, is_changed))
+        })?;
+        node.transformed |= in_keys(&mut node.data, &schema)?;
+        if let Some(grouped) = regrouped(&node.data)? {
+            (node.data, is_regrouped) = (grouped, true);
+        }
+        node.transformed |= is_regrouped;
+        Ok(node)
     })
     .data()
 }
 
-fn compared(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
-    let measured = |e: Box<Expr>| Box::new(length(*e, schema));
-    match expr {
-        Expr::BinaryExpr(BinaryExpr { left, op, right })
-            if compares(op) && (is_interval(&left, schema) || is_interval(&right, schema)) =>
-        {
-            Transformed::yes(Expr::BinaryExpr(BinaryExpr { left: measured(left), op, right: measured(right) }))
+/// Measures the keys that a node compares and does not return. Returns whether there were any.
+fn in_keys(node: &mut LogicalPlan, schema: &DFSchema) -> Result<bool> {
+    Ok(match node {
+        LogicalPlan::Sort(sort) => measure_keys(sort.expr.iter_mut().map(|key| &mut key.expr), schema),
+        LogicalPlan::Distinct(Distinct::On(rows)) => {
+            let order = rows.sort_expr.iter_mut().flatten().map(|key| &mut key.expr);
+            measure_keys(rows.on_expr.iter_mut().chain(order), schema)
         }
-        Expr::Between(Between { expr, negated, low, high })
-            if [&expr, &low, &high].iter().any(|e| is_interval(e, schema)) =>
-        {
-            let (expr, low, high) = (measured(expr), measured(low), measured(high));
-            Transformed::yes(Expr::Between(Between { expr, negated, low, high }))
+        LogicalPlan::Join(join) => {
+            let (first, second, mut is_changed) = (join.left.schema(), join.right.schema(), false);
+            for (left, right) in &mut join.on {
+                if let Some(common) = interval_type(left, first).or_else(|| interval_type(right, second)) {
+                    measure_as(left, &common, first);
+                    measure_as(right, &common, second);
+                    (join.join_constraint, is_changed) = (JoinConstraint::On, true);
+                }
+            }
+            is_changed
         }
-        Expr::InList(InList { expr, list, negated })
-            if is_interval(&expr, schema) || list.iter().any(|e| is_interval(e, schema)) =>
-        {
-            let list = list.into_iter().map(|e| length(e, schema)).collect();
-            Transformed::yes(Expr::InList(InList { expr: measured(expr), list, negated }))
+        LogicalPlan::RecursiveQuery(query) if query.is_distinct && returns_intervals(&query.static_term) => {
+            return Err(not_by_length("a recursive UNION", "write UNION ALL, or carry extract(epoch FROM …)").into());
         }
-        other => Transformed::no(other),
+        _ => false,
+    })
+}
+
+fn regrouped(node: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+    match node {
+        LogicalPlan::Aggregate(aggregate) => groups::by_length(aggregate),
+        LogicalPlan::Distinct(Distinct::All(rows)) if returns_intervals(rows) => {
+            let keys = rows.schema().columns().into_iter().map(Expr::Column).collect();
+            groups::by_length(&Aggregate::try_new(Arc::clone(rows), keys, Vec::new())?)
+        }
+        _ => Ok(None),
     }
 }
 
-/// One that is written in hours and below is compared rightly with a difference of timestamps.
-fn is_interval(expr: &Expr, schema: &DFSchema) -> bool {
-    match expr {
-        Expr::Literal(ScalarValue::IntervalMonthDayNano(Some(value)), _) => value.months != 0 || value.days != 0,
-        other => matches!(other.get_type(schema), Ok(DataType::Interval(_))),
-    }
+fn returns_intervals(plan: &LogicalPlan) -> bool {
+    plan.schema().fields().iter().any(|field| has_intervals(field.data_type()))
 }
 
-fn length(expr: Expr, schema: &DFSchema) -> Expr {
-    let interval = match expr {
-        Expr::Placeholder(Placeholder { id, field: None }) => {
-            let field = Some(Arc::new(Field::new("", INTERVAL, true)));
-            Expr::Placeholder(Placeholder { id, field })
-        }
-        other => match other.get_type(schema) {
-            Ok(DataType::Interval(_) | DataType::Duration(_)) => other,
-            _ => cast(other, INTERVAL),
-        },
-    };
-    interval_length().call(vec![interval])
+/// Replaces those keys that have intervals by their lengths. Returns whether there were any.
+fn measure_keys<'k>(keys: impl IntoIterator<Item = &'k mut Expr>, schema: &DFSchema) -> bool {
+    let mut is_changed = false;
+    for key in keys.into_iter().filter(|key| has_intervals(&type_of(key, schema))) {
+        (*key, is_changed) = (interval_length().call(vec![take(key)]), true);
+    }
+    is_changed
+}
+
+fn not_by_length(what: &str, remedy: &str) -> Error {
+    Error::unsupported(format!(
+        "{what} is not supported for intervals, since it would tell 1 day from 24 hours; {remedy}"
+    ))
 }

@@ -9,11 +9,10 @@ use ancho_core::{
     tree::{PlanTree, Tree},
 };
 use datafusion::{
-    arrow::datatypes::DataType,
     catalog::cte_worktable::CteWorkTable,
     common::{JoinConstraint, JoinType, tree_node::TreeNodeRecursion},
     datasource::source_as_provider,
-    logical_expr::{Expr, LogicalPlan, expr::InSubquery},
+    logical_expr::{Expr, LogicalPlan},
     optimizer::{Optimizer, OptimizerContext, optimize_projections::OptimizeProjections},
 };
 
@@ -28,12 +27,6 @@ pub fn check(plan: &LogicalPlan) -> Result<()> {
             recursions.push(query.name.clone());
         }
         found = merged_column(node).or_else(|| stray_work_table(node, &recursions));
-        for expr in node.expressions() {
-            expr.apply(|e| {
-                found = found.take().or_else(|| among_intervals(e));
-                Ok(if found.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-            })?;
-        }
         Ok(if found.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
     found.or_else(|| unused_assertion(plan)).map_or(Ok(()), |what| Err(Error::unsupported(what)))
@@ -74,11 +67,4 @@ fn stray_work_table(node: &LogicalPlan, recursions: &[String]) -> Option<&'stati
     let name = provider.downcast_ref::<CteWorkTable>()?.name();
     (!recursions.iter().any(|known| known == name))
         .then_some("a recursive query cannot refer to itself in IN, EXISTS or a scalar subquery: join it in FROM")
-}
-
-/// Intervals would be compared month by month, then day by day: 24 hours are no day.
-fn among_intervals(expr: &Expr) -> Option<&'static str> {
-    let Expr::InSubquery(InSubquery { subquery, .. }) = expr else { return None };
-    let among = subquery.subquery.schema().fields().iter().any(|f| matches!(f.data_type(), DataType::Interval(_)));
-    among.then_some("IN over a subquery of intervals is not offered: write EXISTS, and compare them by =")
 }

@@ -119,10 +119,7 @@ impl Database {
     /// The plan of the rows that a statement returns or writes, after the passes over plans.
     pub(super) async fn plan(&self, sql: &str) -> Result<LogicalPlan, BindError> {
         let rows = match self.bound(self.parse(sql)?.0).await? {
-            LogicalPlan::Dml(insert) if self.dialect.is_postgresql() => {
-                dialect::assign_inserted(Arc::unwrap_or_clone(insert.input))?
-            }
-            LogicalPlan::Dml(insert) => Arc::unwrap_or_clone(insert.input),
+            LogicalPlan::Dml(insert) => dialect::assign_inserted(self.dialect, Arc::unwrap_or_clone(insert.input))?,
             LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) => Arc::unwrap_or_clone(create.input),
             other => other,
         };

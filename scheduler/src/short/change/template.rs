@@ -110,8 +110,8 @@ async fn plan(
         return None;
     }
     let adds_rows = form != WriteForm::Deletes;
-    let rows = match adds_rows && engine.dialect().is_postgresql() {
-        true => assign_columns(query.clone(), table.schema.0.fields()).ok()?,
+    let rows = match adds_rows {
+        true => assign_columns(engine.dialect(), query.clone(), table.schema.0.fields()).ok()?,
         false => query.clone(),
     };
     let rows = fitted_to(rows, table, form).ok()?;

@@ -143,10 +143,8 @@ async fn rows(attempt: &Attempt, former: &Table, rewrite: &Rewrite, rules: &Tabl
         };
         values.push(planned.alias(field.name()));
     }
-    let mut rows = LogicalPlan::Projection(Projection::try_new(values, Arc::new(read))?);
-    if SqlDialect::of(attempt.session().config()).is_postgresql() {
-        rows = assign_columns(rows, fields)?;
-    }
+    let rows = LogicalPlan::Projection(Projection::try_new(values, Arc::new(read))?);
+    let rows = assign_columns(SqlDialect::of(attempt.session().config()), rows, fields)?;
     defaults::complete(attempt.session(), rules, rows, &given).boxed().await
 }
 

@@ -58,8 +58,10 @@ pub(crate) fn for_keyword(column: &Field, sql: &str) -> String {
     let (dialect, written) = SqlDialect::of_stored(sql);
     match column.data_type() {
         integer if integer.is_integer() && written.parse::<i64>().is_err() => {
-            dialect.expression(&format!("arrow_cast(({written}), '{integer}')"))
+            dialect.expression(&format!("ancho_assign(({written}), '{integer}')"))
         }
+        // Only a default that 0.3.0 stored can be such a number.
+        time if time.is_temporal() && written.parse::<i64>().is_ok() => format!("arrow_cast({written}, '{time}')"),
         list @ DataType::List(_) if written.starts_with('\'') => sql_type(list)
             .map_or_else(|| text::isolated(sql), |list| dialect.expression(&format!("CAST(({written}) AS {list})"))),
         _ => text::isolated(sql),

@@ -252,9 +252,7 @@ pub(crate) async fn plan_apart(
     let listed = insert.columns.clone();
 
     let (table, mut rows, kind) = inserted(state, attempt.logical(statement, parameters).await?)?;
-    if SqlDialect::of(attempt.session().config()).is_postgresql() {
-        rows = ancho_sql::dialect::assign_inserted(rows)?;
-    }
+    rows = ancho_sql::dialect::assign_inserted(SqlDialect::of(attempt.session().config()), rows)?;
     let (mut given, generation) = (given_columns(&table, &listed), table.generation()?);
     // The plan lacks the last columns if the source does.
     let width = rows.schema().fields().len();

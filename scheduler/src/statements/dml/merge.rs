@@ -230,17 +230,17 @@ pub(super) fn typed(value: &str, data_type: &DataType) -> String {
     if !is_cast(data_type) {
         return format!("({value})");
     }
-    // `arrow_cast` would take a string for its own bytes, or for a time in the column's zone.
+    // Arrow's cast would take a string for its own bytes, or for a time in the column's zone.
     let value = match data_type {
         DataType::Timestamp(unit, Some(zone)) if &**zone != "+00:00" => {
-            format!("arrow_cast({value}, '{}')", DataType::Timestamp(*unit, Some("+00:00".into())))
+            format!("ancho_assign({value}, '{}')", DataType::Timestamp(*unit, Some("+00:00".into())))
         }
         binary if binary.is_binary() => format!("CAST({value} AS BYTEA)"),
         // It would also read `'30'` as months.
         DataType::Interval(_) => format!("CAST({value} AS INTERVAL)"),
         _ => value.to_owned(),
     };
-    format!("arrow_cast({value}, '{}')", data_type.to_string().replace('\'', "''"))
+    format!("ancho_assign({value}, '{}')", data_type.to_string().replace('\'', "''"))
 }
 
 /// Whether [`typed`] gives a value this type.

@@ -105,9 +105,7 @@ impl StatementContext {
         has_lost: bool,
         caller: &Caller,
     ) -> PlanResult<u64> {
-        if self.dialect().is_postgresql() {
-            changes = ancho_sql::dialect::assign_columns(changes, table.schema.0.fields())?;
-        }
+        changes = ancho_sql::dialect::assign_columns(self.dialect(), changes, table.schema.0.fields())?;
         // A transaction cannot run again, and a relayout would copy the carried rows once more.
         let may_carry = !has_lost && self.transaction().is_none() && !state.is_in_relayout(table);
         let changes = narrow.project(table, changes, may_carry)?;

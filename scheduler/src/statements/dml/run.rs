@@ -94,8 +94,8 @@ impl StatementContext {
             rows = Box::pin(padding::ignored(self, &table, rows)).await?;
         }
         let own = table.schema.0.fields();
-        if self.dialect().is_postgresql() && kind.form() == WriteForm::Changes {
-            rows = ancho_sql::dialect::assign_columns(rows, own)?;
+        if kind.form() == WriteForm::Changes {
+            rows = ancho_sql::dialect::assign_columns(self.dialect(), rows, own)?;
         }
         let writes_through = table.writes() == Writes::Through;
         if writes_through {

@@ -198,10 +198,6 @@ impl RowTemplate {
     }
 
     fn cast(&self, from: &DataType, to: &DataType, session: Option<&SessionState>) -> Result<Arc<Evaluator>, Miss> {
-        // The analyzer refuses a literal such as 20240102 as a date, but not a column that holds it.
-        if from.is_numeric() && to.is_temporal() {
-            return Err(Miss::Unfit);
-        }
         if let Some(known) = self.casts.read().iter().find(|known| known.from == *from && known.to == *to) {
             return known.evaluator.clone().ok_or(Miss::Unfit);
         }

@@ -14,7 +14,7 @@ use arrow::{
         kernels::{cmp, zip::zip},
         nullif, or_kleene,
     },
-    datatypes::DataType,
+    datatypes::{DataType, IntervalMonthDayNano},
 };
 use datafusion::{
     common::{Result, exec_err, plan_err, tree_node::Transformed},
@@ -31,16 +31,12 @@ pub(crate) const MONTH: i128 = 30 * DAY;
 
 /// The nanoseconds of intervals or durations.
 pub(crate) fn lengths(intervals: &ArrayRef) -> Result<ArrayRef> {
-    let intervals = to_intervals(intervals)?;
-    let lengths: Decimal128Array = intervals
-        .iter()
-        .map(|interval| {
-            let interval = interval?;
-            let (months, days) = (i128::from(interval.months), i128::from(interval.days));
-            Some(months * MONTH + days * DAY + i128::from(interval.nanoseconds))
-        })
-        .collect();
+    let lengths: Decimal128Array = to_intervals(intervals)?.unary(length);
     Ok(Arc::new(lengths.with_precision_and_scale(26, 0)?))
+}
+
+pub(crate) fn length(interval: IntervalMonthDayNano) -> i128 {
+    i128::from(interval.months) * MONTH + i128::from(interval.days) * DAY + i128::from(interval.nanoseconds)
 }
 
 /// The rule. It runs after type coercion, when all arguments have one type.

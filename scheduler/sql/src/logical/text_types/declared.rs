@@ -39,14 +39,9 @@ pub fn of_columns(plan: &LogicalPlan) -> Vec<Option<Declared>> {
 
 /// The type of the elements in a column of lists, if it is a traced one.
 pub(crate) fn of_elements(plan: &LogicalPlan, at: usize) -> Option<Base> {
-    let has = |own: TextType, base: Base| json_lists::is_column(plan, at, own, true).then_some(base);
-    let jsonb = json_lists::is_column(plan, at, Declared::Jsonb, true).then_some(Base::Jsonb);
+    let has = |own: TextType, base: Base| json_lists::is_column(plan, at, own).then_some(base);
+    let jsonb = json_lists::is_column(plan, at, Declared::Jsonb).then_some(Base::Jsonb);
     jsonb.or_else(|| has(TextType::Json, Base::Json)).or_else(|| has(TextType::Uuid, Base::Uuid))
-}
-
-/// Whether a column or a cast has declared the lists in a column as `JSON[]` or `JSONB[]`.
-pub(crate) fn is_json_array(plan: &LogicalPlan, at: usize) -> bool {
-    json_lists::is_column(plan, at, TextType::Json, false)
 }
 
 /// The name by which a [`named_cast`] gives its value a string type.
