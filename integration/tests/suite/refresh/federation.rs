@@ -61,6 +61,9 @@ fn queries_read_files_without_acceleration_and_on_zero_results() {
         ] {
             check_fails(&client, sql, "stores no rows").await?;
         }
+        for sql in ["SELECT * FROM recent FOR VERSION AS OF 0", "RESTORE TABLE recent TO VERSION 0 AS copied"] {
+            check_fails(&client, sql, "before its first load").await?;
+        }
 
         // Expired rows are hidden although nothing evicts them. Those without a time stay.
         client.update("INSERT INTO recent VALUES (8, 'Rome', DATE '2001-01-01')").await?;
@@ -139,6 +142,7 @@ mod full {
                 let keys = format!("ready_state: {state}, acceleration: {{enabled: true}}");
                 client.apply(&spec(name, "v", &keys)).await?;
                 check(&client, &format!("SELECT n FROM {name} WHERE id = 1"), &["10"]).await?;
+                check_fails(&client, &format!("SELECT * FROM {name} FOR TIMESTAMP AS OF now()"), "first load").await?;
             }
             postgres.execute("UPDATE base SET divisor = 5").await?;
             check(&client, "SELECT n FROM early WHERE id = 1", &["2"]).await?;

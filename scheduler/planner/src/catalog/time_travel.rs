@@ -8,6 +8,7 @@ use ancho_core::{
     dialect::folded,
     error::{Error, ErrorKind, Result},
     ids::TableId,
+    spec::DISABLED_MODE,
     walk::Walk,
 };
 use ancho_exec::plan::{host::VERSION_RETENTION, snapshot_scan::SnapshotSource};
@@ -202,10 +203,21 @@ fn find(session: &dyn Session, name: &TableName, moment: &Moment) -> Result<Past
     if past.snapshot.is_none() && past.table.as_ref().is_some_and(|table| state.is_purged(table, past.version)) {
         return Err(Error::not_found(format!("version {} of table {name} was purged; read a later one", past.version)));
     }
+    if past.snapshot.is_none() && past.version == 0 && past.table.as_deref().is_some_and(begins_with_a_load) {
+        return Err(Error::not_found(format!(
+            "{name} has no version before its first load, and those of its source cannot be chosen; read a later one"
+        )));
+    }
     if live.zip(past.table.as_ref()).is_none_or(|(live, read)| live.id != read.id) {
         Guard::check_predecessor(session, name, past.table.as_ref().map(|table| table.id))?;
     }
     Ok(past)
+}
+
+/// Until that load, queries fail or read the source: they never see the empty table.
+fn begins_with_a_load(table: &Table) -> bool {
+    let is_loaded = table.dataset.as_ref().is_some_and(|dataset| dataset.refresh_mode != DISABLED_MODE);
+    is_loaded && !table.is_pushed() && !table.is_topic()
 }
 
 fn missing(name: &TableName) -> Error {
