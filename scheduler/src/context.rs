@@ -12,7 +12,7 @@ use ancho_core::{
     error::{Error, ErrorKind, Result, is_join_out_of_memory},
     spool::Budget,
 };
-use ancho_exec::plan::channels::Channels;
+use ancho_exec::plan::{changes::UpdateForm, channels::Channels};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
@@ -57,11 +57,13 @@ use crate::{
     results_cache::ResultsCache,
     snapshot::Publisher,
     spool,
+    statements::constraints::linked_writes::KeyWork,
     temporary::TemporarySchemas,
     working_columns::WorkingColumns,
     write::{
         drafts::Translation,
         draws::Draws,
+        foreign_keys::checks_of,
         held::Held,
         load::{Begun, TableLoad},
         pushes::Pushes,
@@ -126,6 +128,8 @@ pub struct StatementContext {
     kept_files: Option<Arc<FileTables>>,
     /// Set while the parts of a statement with DML in `WITH` run.
     pub(crate) held: Option<Arc<Held>>,
+    /// Set while a statement makes several writes, whose foreign keys are enforced after the last.
+    pub(crate) key_work: Option<Arc<KeyWork>>,
     /// Set while a failed statement is bound again, for the position of its error.
     pub(crate) sought: Option<Arc<Sought>>,
     /// The identity values that the short path drew for the statement before it declined.
@@ -225,6 +229,7 @@ impl Engine {
             disabled_rules: DisabledRules::default(),
             kept_files: None,
             held: None,
+            key_work: None,
             sought: None,
             declined_draws: None,
             caller: None,
@@ -327,6 +332,7 @@ impl StatementContext {
             within: self.within.clone(),
             caller: self.caller.clone(),
             declined_draws: self.declined_draws.clone(),
+            key_work: self.key_work.clone(),
             ..self.engine.for_request(request)
         }
     }

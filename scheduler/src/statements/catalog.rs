@@ -186,6 +186,9 @@ pub(super) async fn drop_tables(
     if !resumes {
         // No view may go with a table that cannot be dropped.
         check_droppable(state, names, if_exists)?;
+        if let Some(link) = state.link_from_outside(names).filter(|_| behavior != DropBehavior::Cascade) {
+            return Err(link.depends_on(&format!("table {}", link.parent.name), "drop it first, or write CASCADE"));
+        }
         Box::pin(engine.drop_reading_policies(state, names, behavior, caller)).await?;
         Box::pin(engine.drop_defaults_drawing(state, names, behavior, caller)).await?;
         let (stored, views): (Vec<TableName>, Vec<TableName>) =

@@ -462,8 +462,9 @@ fn unsupported(text: &Text) -> Option<Error> {
         } else if pair[0].is("ON") && pair[1].is("SCHEMAS") {
             Some("default privileges on schemas are not supported")
         } else {
-            (pair[1].is("REFERENCES") || pair[1].is("TRIGGER"))
-                .then_some("the privileges REFERENCES and TRIGGER are not supported; nothing needs them")
+            (pair[1].is("REFERENCES") || pair[1].is("TRIGGER")).then_some(
+                "the privileges REFERENCES and TRIGGER are not supported; a foreign key needs SELECT and ALTER",
+            )
         }
     })?;
     Some(Error::invalid(why).with(Condition::NotSupported))

@@ -31,7 +31,9 @@ use crate::{
     context::StatementContext,
     files::parse_type,
     permit::Written,
-    write::{WriteKind, claims::Purpose, drafts::Translation, draws::Draws, key_rule, load::Begun},
+    write::{
+        WriteKind, claims::Purpose, drafts::Translation, draws::Draws, foreign_keys::checks_of, key_rule, load::Begun,
+    },
 };
 
 /// The table that an ingestion creates for rows with this schema.
@@ -106,6 +108,20 @@ impl StatementContext {
 
     /// Adds rows as a write of their own, or as a part of the transaction.
     pub(crate) async fn append_stream(
+        &self,
+        (state, table): (&ClusterState, &Table),
+        rows: SendableRecordBatchStream,
+        draws: Option<Arc<Draws>>,
+        caller: &Caller,
+    ) -> Result<u64> {
+        if checks_of(state, table, WriteKind::Append).is_empty() {
+            return self.append_unchecked((state, table), rows, draws, caller).await;
+        }
+        self.append_linked((state, table), rows, draws, caller).await
+    }
+
+    /// The same without regard to foreign keys.
+    pub(super) async fn append_unchecked(
         &self,
         (state, table): (&ClusterState, &Table),
         rows: SendableRecordBatchStream,

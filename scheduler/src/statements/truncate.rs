@@ -20,16 +20,28 @@ fn referencing(state: &ClusterState, mut reached: Vec<TableName>) -> Vec<TableNa
     reached.split_off(named)
 }
 
+/// Refuses to truncate tables without those whose enforced keys reference them, as PostgreSQL does.
+pub(super) fn check_unreferenced(state: &ClusterState, names: &[TableName]) -> Result<()> {
+    let Some(link) = state.link_from_outside(names) else { return Ok(()) };
+    Err(Error::unsupported(format!(
+        "table {} cannot be truncated while foreign key {} of table {} references it; truncate both, or write CASCADE",
+        link.parent.name, link.name, link.child.name
+    )))
+}
+
 impl StatementContext {
     /// `TRUNCATE a, b` and `TRUNCATE … CASCADE`.
     pub(super) async fn truncate_all(&self, truncate: &Change, caller: &Caller) -> Result<u64> {
         let (each, state) = (&truncate.truncations().unwrap_or_default(), self.state().await?);
         let names = each.iter().map(Change::table).collect::<Result<Vec<_>>>()?;
+        if !truncate.cascades() {
+            check_unreferenced(&state, &names)?;
+        }
         let others = &if truncate.cascades() { referencing(&state, names) } else { Vec::new() };
         if let ([only], []) = (each.as_slice(), others.as_slice()) {
             return self.truncate(only, caller).await;
         }
-        let all = |engine: Self| {
+        let all = move |engine: Self| {
             let all = async move {
                 let (mut rows, caller) = (0, &caller.unnamed());
                 for one in each {
@@ -44,7 +56,8 @@ impl StatementContext {
             };
             all.boxed()
         };
-        self.atomically(caller, all).await
+        let checked = |engine: Self| async move { engine.checking_keys_after(caller, Box::new(all)).await }.boxed();
+        self.atomically(caller, checked).await
     }
 
     async fn truncate(&self, one: &Change, caller: &Caller) -> Result<u64> {

@@ -186,6 +186,9 @@ impl StatementContext {
         let has_lost = &AtomicBool::new(false);
         self.statement_attempts(caller, |state, attempt| async move {
             let table = writable(&state, &change.table()?)?;
+            if change.is_truncate() && self.key_work.is_none() {
+                super::truncate::check_unreferenced(&state, std::slice::from_ref(&table.name))?;
+            }
             let planned = match change.plan_in(&attempt, &table)? {
                 // Others may add rows meanwhile, and those stay. An overwrite would have a topic read again.
                 dml::Planned::Clear if self.transaction().is_some() || table.is_topic() => {

@@ -15,7 +15,11 @@ use ancho_planner::{
     attempt::Attempt, catalog::drafts, distribute::topology::StagedWrites, options::PlanOptions, reads::ReadSet,
     refusal::PlanResult,
 };
-use arrow::{array::RecordBatch, datatypes::Schema, util::display::FormatOptions};
+use arrow::{
+    array::{ArrayRef, RecordBatch},
+    datatypes::Schema,
+    util::display::FormatOptions,
+};
 use datafusion::{
     common::TableReference,
     datasource::provider_as_source,
@@ -282,14 +286,16 @@ fn check_violation(table: &Table, name: &str, condition: &str, constraint: &Cons
         .with(if is_not_null { Condition::NotNull } else { Condition::CheckViolation })
 }
 
+/// The first value, as an error quotes it.
+pub(super) fn shown_value(values: &ArrayRef) -> String {
+    let options = FormatOptions::new().with_null("NULL");
+    let value = ancho_core::calendar::infinity::formatter(values, &options).map(|all| all.value(0).to_string());
+    value.unwrap_or_default().chars().take(SHOWN_CHARS).collect()
+}
+
 /// The first of `rows` has the value that is repeated.
 fn unique_violation(table: &str, name: &str, columns: &[String], rows: &RecordBatch) -> Error {
-    let shown = |column: &String| {
-        let value = rows.column_by_name(column).and_then(|array| {
-            Some(ancho_core::calendar::infinity::formatter(array, &FormatOptions::new()).ok()?.value(0).to_string())
-        });
-        value.unwrap_or_default().chars().take(SHOWN_CHARS).collect::<String>()
-    };
+    let shown = |column: &String| rows.column_by_name(column).map(shown_value).unwrap_or_default();
     let values: Vec<String> = columns.iter().map(shown).collect();
     // ORMs find the name by PostgreSQL's words and quotes around it.
     Error::invalid(format!(

@@ -17,6 +17,7 @@ pub(crate) mod drafts;
 pub(crate) mod draws;
 pub(crate) mod expressions;
 mod first_load;
+pub(crate) mod foreign_keys;
 mod forward;
 mod gaps;
 pub(crate) mod generated;

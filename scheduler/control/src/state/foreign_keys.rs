@@ -10,7 +10,7 @@ use ancho_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterState, ConstraintKind, Constraints, Table, definitions::Step};
+use super::{ClusterState, ConstraintKind, Constraints, Table, TableName, definitions::Step};
 
 const MAX_PER_TABLE: usize = 200;
 
@@ -181,6 +181,13 @@ impl ClusterState {
         self.links(parent).filter(move |link| link.parent.id == parent)
     }
 
+    /// An enforced key by which another table references one of these.
+    #[must_use]
+    pub fn link_from_outside(&self, names: &[TableName]) -> Option<Link<'_>> {
+        let mut links = names.iter().filter_map(|name| self.table(name)).flat_map(|table| self.links_to(table.id));
+        links.find(|link| !names.contains(&link.child.name))
+    }
+
     /// A key of a table, if it is enforced.
     #[must_use]
     pub fn link(&self, child: TableId, name: &str) -> Option<Link<'_>> {
@@ -200,13 +207,17 @@ impl ClusterState {
 
     /// Raises the schema versions of the tables whose enforced keys the steps have changed since `before`.
     pub(super) fn fence_linked_tables(&mut self, before: &Self, steps: &[Step]) {
+        if !steps.iter().any(|step| matches!(step, Step::ForeignKey { .. })) {
+            return;
+        }
+        // Not by the steps, which may name a copy in the place of its table.
         let mut tables = BTreeSet::new();
-        for step in steps {
-            let Step::ForeignKey { table, name, .. } = step else { continue };
-            let enforced = |state: &Self| state.link(*table, name).map(|link| link.key.with_validity(true));
-            let (former, now) = (enforced(before), enforced(self));
-            if former != now {
-                tables.extend(former.iter().chain(&now).flat_map(|key| [*table, key.table]));
+        for (table, keys) in before.objects.foreign_keys.iter().chain(&self.objects.foreign_keys) {
+            for (name, key) in keys {
+                let enforced = |state: &Self| state.link(*table, name).map(|link| link.key.with_validity(true));
+                if enforced(before) != enforced(self) {
+                    tables.extend([*table, key.table]);
+                }
             }
         }
         for id in tables {

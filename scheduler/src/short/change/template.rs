@@ -30,7 +30,7 @@ use crate::{
         dml::{Change, Planned, with_typed_parameters},
         statement::Statement,
     },
-    write::{fitted_to, policies::RowCheck},
+    write::{WriteKind, fitted_to, foreign_keys::checks_of, policies::RowCheck},
 };
 
 #[derive(Debug)]
@@ -85,13 +85,13 @@ async fn examine(
     engine.admit(&statement).await?;
     let attempt = engine.attempt(state, PlanOptions::default())?;
     let needs = StatementContext::needs_of(&statement, state)?;
-    let template = Box::pin(plan(engine, &attempt, (change, &table), parameters, needs)).await;
+    let template = Box::pin(plan(engine, (&attempt, state), (change, &table), parameters, needs)).await;
     Ok(Some((basis, template)))
 }
 
 async fn plan(
     engine: &StatementContext,
-    attempt: &Attempt,
+    (attempt, state): (&Attempt, &ClusterState),
     (change, table): (&Change, &Arc<Table>),
     given: Parameters,
     needs: Vec<Need>,
@@ -101,6 +101,10 @@ async fn plan(
         None => None,
     };
     let Planned::Changes(form, query) = change.plan(table).ok()? else { return None };
+    // Checks of foreign keys need a transaction. An update of some columns needs none.
+    if !checks_of(state, table, WriteKind::Change(form)).is_empty() && change.narrow(attempt, table).ok()?.is_none() {
+        return None;
+    }
     let statement = of_query(query).ok()?;
     let query = attempt.logical(statement, None).await.ok()?;
     let query = with_typed_summands(with_typed_parameters(query, table).ok()?, table, given.placeholders)?;

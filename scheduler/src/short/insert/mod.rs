@@ -42,7 +42,7 @@ use crate::{
         },
         statement::Statement,
     },
-    write::{draws::Draws, key_rule, policies::RowCheck},
+    write::{WriteKind, draws::Draws, foreign_keys::checks_of, key_rule, policies::RowCheck},
 };
 
 /// Larger parameters are not converted on a network thread.
@@ -183,7 +183,8 @@ async fn planned(
         None => None,
     };
     let is_unchecked = rules.is_some() && check.is_none();
-    let rows = if replaces || is_unchecked { None } else { RowTemplate::of(attempt.session(), &write) };
+    let is_linked = !checks_of(state, &write.table, WriteKind::Append).is_empty();
+    let rows = if replaces || is_unchecked || is_linked { None } else { RowTemplate::of(attempt.session(), &write) };
     Ok(known(vec![write.table.name.clone()], rows.map(|rows| Template { rows, needs, has_constraints, check })))
 }
 

@@ -57,6 +57,7 @@ impl StatementContext {
             let state = self.state().await?;
             let definition = definition(&state, former, &rewrite.table)?;
             transaction.depend_on(former);
+            self.check_deferred_keys().await?;
             let Begun::Load(load) = self.begin_pending(transaction, definition).boxed().await? else {
                 return Err(Error::internal("a table that was to be replaced was kept"));
             };
@@ -75,6 +76,7 @@ impl StatementContext {
             let (change, write_id) = (ColumnChange::list(rewrite.parts.clone()), WriteId::new());
             let swap = TableSwap { copy: id, former: former.id, schema_version, params_version, change, write_id };
             self.defer(Step::Swap(Box::new(swap))).await?;
+            self.verify_keys_of(id).boxed().await?;
             self.restart_after_copy(rewrite).boxed().await
         })
     }

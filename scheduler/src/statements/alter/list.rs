@@ -5,8 +5,8 @@ use ancho_sql::parse::statement::{standard, takes};
 use datafusion::{
     logical_expr::sqlparser::{
         ast::{
-            self, AlterTableOperation, ConstraintCharacteristics, DeferrableInitial, ObjectName, ObjectNamePart,
-            RenameTableNameKind, TableConstraint, helpers::attached_token::AttachedToken,
+            self, AlterTableOperation, DeferrableInitial, ObjectName, ObjectNamePart, RenameTableNameKind,
+            TableConstraint, helpers::attached_token::AttachedToken,
         },
         parser::{Parser, ParserError},
         tokenizer::Token,
@@ -139,13 +139,10 @@ fn deferral(parser: &mut Parser<'_>) -> Result<Option<Action>> {
     if !matches!(parser.peek_token().token, Token::Comma | Token::SemiColon | Token::EOF) {
         return Ok(None);
     }
-    if traits.enforced == Some(true) {
-        return Err(Error::unsupported("a foreign key that is ENFORCED is not supported"));
-    }
     if traits.deferrable == Some(false) && traits.initially == Some(DeferrableInitial::Deferred) {
         return Err(syntax("a constraint that is INITIALLY DEFERRED must be DEFERRABLE"));
     }
-    Ok(Some(Action::AlterConstraint { name, traits: ConstraintCharacteristics { enforced: None, ..traits } }))
+    Ok(Some(Action::AlterConstraint { name, traits }))
 }
 
 /// Fails if the next action is one of PostgreSQL that is not supported.

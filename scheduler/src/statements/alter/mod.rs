@@ -307,7 +307,9 @@ async fn run_action(engine: &StatementContext, name: &TableName, action: &Action
                 None => Ok(()),
             }
         }
-        Action::AlterConstraint { name, traits } => engine.set_deferral(&state, table, name, *traits).boxed().await,
+        Action::AlterConstraint { name, traits } => {
+            engine.alter_foreign_key(&state, table, name, *traits).boxed().await
+        }
         Action::Tune(tuning) => {
             let tune = IndexStatement::Tune { table: name.clone(), if_exists: false, changes: vec![tuning.clone()] };
             tune.run(engine, caller).boxed().await.map(drop)

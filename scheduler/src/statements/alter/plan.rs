@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use ancho_control::state::{
-    ClusterState, Command, ConstraintKind, GenerationChange, KEY_NAME, Table,
+    ClusterState, Command, ConstraintKind, ForeignKey, GenerationChange, KEY_NAME, Table,
     details::{Details, IndexForm},
     keeps_values,
 };
@@ -344,22 +344,26 @@ impl Plan {
         self.former.has_index(name) && !self.table().has_index(name)
     }
 
-    /// The key's columns stay `NOT NULL`.
-    fn drop_key(&mut self, state: &ClusterState, cascades: bool) -> Result<()> {
-        self.begin_copy()?;
-        let (id, key) = (self.former.id, self.former.primary_key.clone());
-        let is_key = |columns: &[String]| columns.len() == key.len() && columns.iter().all(|name| key.contains(name));
+    /// Drops the foreign keys that reference the table and depend on `what`, if the action `cascades`.
+    fn drop_foreign_keys(
+        &mut self,
+        state: &ClusterState,
+        depends: &dyn Fn(TableId, &ForeignKey) -> bool,
+        what: &str,
+        cascades: bool,
+    ) -> Result<()> {
         for other in state.listed() {
-            for (name, ..) in
-                state.foreign_keys(other.id).filter(|(_, own, _)| own.table == id && is_key(&own.referenced))
-            {
+            for (name, key, _) in state.foreign_keys(other.id) {
                 let dependent = (other.id, name.clone());
-                if self.dropped_foreign_keys.contains(&dependent) {
+                if key.table != self.former.id
+                    || !depends(other.id, key)
+                    || self.dropped_foreign_keys.contains(&dependent)
+                {
                     continue;
                 }
                 if !cascades {
                     let text = format!(
-                        "foreign key {name} of table {} depends on the primary key; drop it first, or write CASCADE",
+                        "foreign key {name} of table {} depends on {what}; drop it first, or write CASCADE",
                         other.name
                     );
                     return Err(Error::invalid(text).with(Condition::HasDependents));
@@ -367,6 +371,14 @@ impl Plan {
                 self.dropped_foreign_keys.push(dependent);
             }
         }
+        Ok(())
+    }
+
+    /// The key's columns stay `NOT NULL`.
+    fn drop_key(&mut self, state: &ClusterState, cascades: bool) -> Result<()> {
+        self.begin_copy()?;
+        let key = self.former.primary_key.clone();
+        self.drop_foreign_keys(state, &|_, own| own.references(&key), "the primary key", cascades)?;
         self.edit_details(|details| details.included.retain(|own| !own.is_primary))?;
         self.rewrite.table.params.retain(|name, _| ![KEY_NAME, ON_CONFLICT, TIME_COLUMN].contains(&name.as_str()));
         for column in std::mem::take(&mut self.rewrite.table.primary_key) {
@@ -394,6 +406,16 @@ impl Plan {
         {
             if dropped.kind() == ConstraintKind::Unique {
                 change.constraints.details.forget_key(false, &dropped.columns);
+                let (left, key) = (&change.constraints.named, self.table().primary_key.clone());
+                let is_left = |own: &ForeignKey| {
+                    own.references(&key)
+                        || left
+                            .values()
+                            .any(|other| other.kind() == ConstraintKind::Unique && own.references(&other.columns))
+                };
+                let depends =
+                    |_, own: &ForeignKey| own.is_enforced && own.references(&dropped.columns) && !is_left(own);
+                self.drop_foreign_keys(state, &depends, &format!("constraint {name}"), cascades)?;
             }
             if !change.constraints.indexes.contains_key(name) {
                 change.constraints.details.rename_part(name, None);

@@ -75,7 +75,7 @@ fn blank(rows: usize) -> DfResult<RecordBatch> {
 }
 
 /// Defaults in the types and with the names of their columns.
-async fn planned(session: &SessionState, defaults: &[(FieldRef, String)]) -> Result<Projection> {
+pub(super) async fn planned(session: &SessionState, defaults: &[(FieldRef, String)]) -> Result<Projection> {
     let all: Vec<(&Field, &str)> = defaults.iter().map(|(field, sql)| (&**field, sql.as_str())).collect();
     let rows = blank(0)?;
     assigned_to(session, rows.schema_ref(), &all).boxed().await

@@ -1,14 +1,17 @@
-//! Declares foreign keys, which are listed but not enforced.
+//! Declares, alters and validates foreign keys.
 use ancho_control::state::{
-    ClusterState, ForeignKey, MAX_NAME_BYTES, Table, TableName, definitions::Step, lookup::existing,
+    ClusterState, ForeignKey, KeyAction, Link, MAX_NAME_BYTES, Privilege, Table, TableName, definitions::Step,
+    lookup::existing,
 };
 use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     ids::TableId,
+    release::ClusterVersion,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_name;
+use arrow::datatypes::DataType;
 use datafusion::logical_expr::sqlparser::ast::{
     ColumnDef, ColumnOption, ConstraintCharacteristics, CreateTable, ForeignKeyConstraint, Spanned, TableConstraint,
 };
@@ -17,6 +20,7 @@ use futures::FutureExt;
 use super::{
     declare::{check_name, free_name},
     names::{Named, find, no_constraint},
+    validate::table_of,
 };
 use crate::{
     context::StatementContext,
@@ -25,10 +29,8 @@ use crate::{
         positions::wrong_column,
         show_create::{identifier, identifiers, qualified},
     },
+    write::foreign_keys::{Checked, KeyCheck},
 };
-
-/// Ends the options of a key whose stored rows PostgreSQL must not check when it restores a dump.
-const NOT_VALID: &str = " NOT VALID";
 
 /// Takes the foreign keys out of a column.
 pub(crate) fn take_from(column: &mut ColumnDef) -> Vec<ForeignKeyConstraint> {
@@ -56,8 +58,13 @@ pub(crate) fn take(create: &mut CreateTable) -> Vec<ForeignKeyConstraint> {
 pub(crate) fn elements(state: &ClusterState, table: &Table) -> Vec<String> {
     let lines = state.foreign_keys(table.id).map(|(name, key, target)| {
         let (name, columns, referenced) = (identifier(name), identifiers(&key.columns), identifiers(&key.referenced));
-        let (target, options) = (qualified(&target.name), key.options.trim_end_matches(NOT_VALID));
-        format!("CONSTRAINT {name} FOREIGN KEY ({columns}) REFERENCES {target} ({referenced}){options} NOT ENFORCED")
+        let (target, options) = (qualified(&target.name), key.clauses());
+        let status = match (key.is_enforced, key.is_valid()) {
+            (false, _) => " NOT ENFORCED",
+            (true, false) => " /* not validated */",
+            (true, true) => "",
+        };
+        format!("CONSTRAINT {name} FOREIGN KEY ({columns}) REFERENCES {target} ({referenced}){options}{status}")
     });
     lines.collect()
 }
@@ -92,8 +99,10 @@ impl StatementContext {
             return Err(Error::invalid("a foreign key cannot link a temporary table and a permanent one").at(of_target));
         }
         let enforced = declared.characteristics.and_then(|traits| traits.enforced);
-        if enforced == Some(true) {
-            return Err(Error::unsupported("a foreign key that is ENFORCED is not supported").at(of_target));
+        // Schedulers of the last release would not enforce it.
+        let is_enforced = enforced.unwrap_or(state.cluster_version() >= ClusterVersion::V5);
+        if is_enforced {
+            self.check_may_enforce(&state, &target).map_err(|error| error.at(of_target))?;
         }
         let columns: Vec<String> = declared.columns.iter().map(folded).collect();
         let mut referenced: Vec<String> = declared.referred_columns.iter().map(folded).collect();
@@ -101,23 +110,19 @@ impl StatementContext {
             referenced.clone_from(&target.primary_key);
         }
         if columns.len() != referenced.len() {
+            let condition = if referenced.is_empty() { Condition::UnknownObject } else { Condition::BadForeignKey };
             return Err(Error::invalid(format!(
                 "the foreign key ({}) must reference as many columns of table {}, by name or as its primary key",
                 columns.join(", "),
                 target.name
             ))
+            .with(condition)
             .at(of_target));
         }
         let name = declared.name.as_ref().map_or_else(|| default_name(&state, &table, &columns), folded);
         check_name(&name)?;
-        let validity = if not_valid { NOT_VALID } else { "" };
-        let key = Some(ForeignKey {
-            columns,
-            table: target.id,
-            referenced,
-            options: options(declared) + validity,
-            is_enforced: false,
-        });
+        let key = ForeignKey { columns, table: target.id, referenced, options: options(declared), is_enforced };
+        let key = Some(key.with_validity(!not_valid));
         self.defer(Step::ForeignKey { table: table.id, name: name.clone(), key }).await.map_err(|error| {
             let own = wrong_column(&declared.columns, &table.schema.0);
             match own.or_else(|| wrong_column(&declared.referred_columns, &target.schema.0)) {
@@ -125,50 +130,160 @@ impl StatementContext {
                 _ => error,
             }
         })?;
-        if enforced.is_none() {
-            self.request.notices.warn(format!("foreign key {name} is not enforced: no write is checked or cascaded"));
+        if enforced.is_none() && !is_enforced {
+            self.request.notices.warn(format!(
+                "foreign key {name} is not enforced, since the upgrade of the cluster is not finalized; after that, run \
+                 ALTER TABLE {} ALTER CONSTRAINT {name} ENFORCED",
+                table.name
+            ));
+        }
+        self.verify_key(table.id, &name, Checked::Stored).await.map_err(|error| match error.condition {
+            Some(Condition::TypeMismatch) => error.at(of_target),
+            _ => error,
+        })
+    }
+
+    /// An enforced key reveals which values the parent has, and keeps its owner from deleting them.
+    fn check_may_enforce(&self, state: &ClusterState, parent: &Table) -> Result<()> {
+        state.require(ClusterVersion::V5, "a foreign key that is ENFORCED")?;
+        let access = self.access(state)?;
+        [Privilege::Select, Privilege::Alter].into_iter().try_for_each(|privilege| {
+            let checked = Need::Table(privilege, parent.name.clone()).check(&access, state, self.dialect());
+            checked.map_err(|error| {
+                error.context(
+                    "a foreign key needs SELECT and ALTER on the table that it references, unless it is NOT ENFORCED",
+                )
+            })
+        })
+    }
+
+    /// Checks the columns of a key if it is enforced, and the stored rows unless it is `NOT VALID`.
+    async fn verify_key(&self, child: TableId, name: &str, checked: Checked) -> Result<()> {
+        let (state, transaction) = (self.state().await?, self.keys_transaction()?);
+        let Some(link) = state.link(child, name) else { return Ok(()) };
+        check_columns(link)?;
+        if !link.key.is_valid() {
+            return Ok(());
+        }
+        if link.child.rows() == 0 && transaction.staged_rows(child).0 == 0 {
+            transaction.depend_on(link.child);
+            return Ok(());
+        }
+        self.check_keys(vec![KeyCheck::of(link, checked)]).await
+    }
+
+    /// The same for all keys that concern a copy of a table, whose values may be new.
+    pub(crate) async fn verify_keys_of(&self, copy: TableId) -> Result<()> {
+        let state = self.state().await?;
+        let keys: Vec<KeyCheck> = state.links(copy).map(|link| KeyCheck::of(link, Checked::Stored)).collect();
+        for key in keys {
+            self.verify_key(key.child, &key.name, key.checked).await?;
         }
         Ok(())
     }
 
-    /// Removes the `NOT VALID` of a foreign key.
-    pub(super) async fn mark_valid(&self, table: TableId, name: &str, key: &ForeignKey) -> Result<()> {
-        let Some(options) = key.options.strip_suffix(NOT_VALID) else { return Ok(()) };
-        self.replace_foreign_key(table, name, &ForeignKey { options: options.to_owned(), ..key.clone() }).await
-    }
-
-    /// `ALTER CONSTRAINT`.
-    pub(crate) async fn set_deferral(
-        &self,
-        state: &ClusterState,
-        table: &Table,
-        name: &str,
-        traits: ConstraintCharacteristics,
-    ) -> Result<()> {
-        let Named::ForeignKey(key) = find(state, table, name)?.ok_or_else(|| no_constraint(table, name))? else {
-            let text = format!("constraint {name} of table {} is not a foreign key", table.name);
-            return Err(Error::invalid(text).with(Condition::WrongObjectType));
-        };
-        let endings = [NOT_VALID, " INITIALLY DEFERRED", " INITIALLY IMMEDIATE", " NOT DEFERRABLE", " DEFERRABLE"];
-        let actions = endings.into_iter().fold(key.options.as_str(), |rest, ending| rest.trim_end_matches(ending));
-        let validity = if key.options.ends_with(NOT_VALID) { NOT_VALID } else { "" };
-        let options = format!("{actions} {traits}").trim_end().to_owned() + validity;
-        self.replace_foreign_key(table.id, name, &ForeignKey { options, ..key.clone() }).await
-    }
-
-    async fn replace_foreign_key(&self, table: TableId, name: &str, changed: &ForeignKey) -> Result<()> {
-        let caller = &Caller::default();
+    /// `VALIDATE CONSTRAINT`.
+    pub(super) async fn validate_foreign_key(&self, id: TableId, name: &str) -> Result<()> {
         let steps = |engine: Self| {
             let steps = async move {
-                for key in [None, Some(changed.clone())] {
-                    engine.defer(Step::ForeignKey { table, name: name.to_owned(), key }).await?;
+                let state = engine.state().await?;
+                let table = table_of(&state, id)?;
+                let key = existing_key(&state, table, name)?;
+                if !key.is_enforced && state.cluster_version() >= ClusterVersion::V5 {
+                    let text = format!(
+                        "foreign key {name} is not enforced; ALTER TABLE {} ALTER CONSTRAINT {name} ENFORCED checks its rows",
+                        table.name
+                    );
+                    return Err(Error::invalid(text).with(Condition::WrongState));
+                }
+                if !key.is_enforced {
+                    engine.request.notices.warn(format!("foreign key {name} is not enforced: no row is checked"));
+                }
+                if key.with_validity(true) != *key {
+                    // Writers enforce the key already, unless this transaction has changed it.
+                    let is_committed = engine.node().state().link(id, name).is_some_and(|link| link.key == key);
+                    let checked = if is_committed { Checked::StoredBefore } else { Checked::Stored };
+                    engine.replace_foreign_key(table, name, (name, key.with_validity(true))).await?;
+                    engine.verify_key(id, name, checked).await?;
                 }
                 Ok::<u64, Error>(0)
             };
             steps.boxed()
         };
-        self.atomically(caller, steps).await.map(drop)
+        self.atomically(&Caller::default(), steps).await.map(drop)
     }
+
+    /// `ALTER CONSTRAINT`, as a step of the transaction.
+    pub(crate) async fn alter_foreign_key(
+        &self,
+        state: &ClusterState,
+        table: &Table,
+        name: &str,
+        mut traits: ConstraintCharacteristics,
+    ) -> Result<()> {
+        let (former, enforced) = (existing_key(state, table, name)?, traits.enforced.take());
+        let mut key = match enforced.is_some() && traits == ConstraintCharacteristics::default() {
+            true => former.clone(),
+            false => former.with_deferral(&traits.to_string()),
+        };
+        key.is_enforced = enforced.unwrap_or(former.is_enforced);
+        if former.is_enforced || !key.is_enforced {
+            return self.replace_foreign_key(table, name, (name, key)).await;
+        }
+        self.check_may_enforce(state, table_of(state, key.table)?)?;
+        self.replace_foreign_key(table, name, (name, key.with_validity(true))).await?;
+        self.verify_key(table.id, name, Checked::Stored).await
+    }
+
+    /// Puts another key in the place of one. The commit fails if that was dropped or is enforced differently by then.
+    pub(super) async fn replace_foreign_key(
+        &self,
+        table: &Table,
+        name: &str,
+        (to, key): (&str, ForeignKey),
+    ) -> Result<()> {
+        self.keys_transaction()?.depend_on_definition(table);
+        for (name, key) in [(name, None), (to, Some(key))] {
+            self.defer(Step::ForeignKey { table: table.id, name: name.to_owned(), key }).await?;
+        }
+        Ok(())
+    }
+}
+
+fn existing_key<'a>(state: &'a ClusterState, table: &Table, name: &str) -> Result<&'a ForeignKey> {
+    match find(state, table, name)?.ok_or_else(|| no_constraint(table, name))? {
+        Named::ForeignKey(key) => Ok(key),
+        _ => {
+            let text = format!("constraint {name} of table {} is not a foreign key", table.name);
+            Err(Error::invalid(text).with(Condition::WrongObjectType))
+        }
+    }
+}
+
+/// Refuses columns that cannot be compared exactly, or that an action could not set.
+fn check_columns(Link { name, key, child, parent }: Link<'_>) -> Result<()> {
+    let is_exact = |of: &DataType| of.is_numeric() && !of.is_floating();
+    let is_set = |action: KeyAction| matches!(action, KeyAction::SetNull | KeyAction::SetDefault);
+    let sets_columns = is_set(key.on_delete()) || is_set(key.on_update()) || key.on_update() == KeyAction::Cascade;
+    let generated = child.generation()?.expressions;
+    for (column, referenced) in key.columns.iter().zip(&key.referenced) {
+        let own = child.schema.0.field_with_name(column)?.data_type();
+        let other = parent.schema.0.field_with_name(referenced)?.data_type();
+        let are_numbers = is_exact(own) && is_exact(other) && (own.is_integer() || !other.is_integer());
+        if own != other && !are_numbers && !(own.is_string() && other.is_string()) {
+            let text = format!(
+                "foreign key {name}: column {column} and column {referenced} of table {} have different types; change one, \
+                 or declare the key NOT ENFORCED",
+                parent.name
+            );
+            return Err(Error::invalid(text).with(Condition::TypeMismatch));
+        }
+        if sets_columns && generated.contains_key(column) {
+            let text = format!("foreign key {name}: an action cannot set the generated column {column}");
+            return Err(Error::invalid(text).with(Condition::Syntax));
+        }
+    }
+    Ok(())
 }
 
 /// As PostgreSQL names them.

@@ -1,5 +1,5 @@
 //! The statements that find a constraint of any kind by its name: `RENAME CONSTRAINT` and `SET CONSTRAINTS`.
-use ancho_control::state::{ClusterState, Command, ForeignKey, KEY_NAME, Table, TableName, definitions::Step};
+use ancho_control::state::{ClusterState, Command, ForeignKey, KEY_NAME, Table, TableName};
 use ancho_core::{
     error::{Condition, Error, Result},
     ids::TableId,
@@ -107,8 +107,8 @@ impl StatementContext {
         match found {
             Named::Other => Ok(()),
             Named::ForeignKey(key) => {
-                self.defer(Step::ForeignKey { table: id, name: name.to_owned(), key: None }).await?;
-                self.defer(Step::ForeignKey { table: id, name: to.to_owned(), key: Some(key.clone()) }).await
+                self.check_deferred_keys().await?;
+                self.replace_foreign_key(table, name, (to, key.clone())).await
             }
             Named::PrimaryKey => {
                 check_key_name(&state, table, to)?;
@@ -118,15 +118,23 @@ impl StatementContext {
         }
     }
 
-    /// `SET CONSTRAINTS`, with each name after its schema, and without names for `ALL`. Only foreign keys are deferrable, and
-    /// those are checked neither now nor later.
+    /// `SET CONSTRAINTS`, with each name after its schema, and without names for `ALL`. Only foreign keys are deferrable.
     pub(crate) async fn set_constraints(&self, names: &[(Option<String>, String)], defers: bool) -> Result<()> {
         if self.transaction().is_none() {
             self.request.notices.warn_as("25P01", "SET CONSTRAINTS has no effect outside a transaction");
         }
-        if names.is_empty() {
-            return Ok(());
-        }
+        let keys = if names.is_empty() { None } else { Some(self.constraints_named(names, defers).await?) };
+        let Some(transaction) = self.transaction() else { return Ok(()) };
+        self.check_keys(transaction.set_deferred(keys.as_deref(), defers)).await
+    }
+
+    /// The constraints of these names with their tables. If the statement `defers` them, all must be deferrable.
+    async fn constraints_named(
+        &self,
+        names: &[(Option<String>, String)],
+        defers: bool,
+    ) -> Result<Vec<(TableId, String)>> {
+        let mut all = Vec::new();
         let (state, scope) = (self.state().await?, self.scope());
         let access = self.access(&state)?;
         for (schema, name) in names {
@@ -138,6 +146,7 @@ impl StatementContext {
             for table in state.listed().filter(|table| is_searched(table) && access.sees(&table.name)) {
                 let Some(found) = find(&state, table, name)? else { continue };
                 is_found = true;
+                all.push((table.id, name.clone()));
                 if defers && !matches!(found, Named::ForeignKey(key) if key.is_deferrable()) {
                     let text = format!("constraint {name} is not deferrable");
                     return Err(Error::invalid(text).with(Condition::WrongObjectType));
@@ -148,6 +157,6 @@ impl StatementContext {
                 return Err(Error::not_found(text).with(Condition::UnknownObject));
             }
         }
-        Ok(())
+        Ok(all)
     }
 }

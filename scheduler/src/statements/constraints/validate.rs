@@ -66,10 +66,7 @@ impl StatementContext {
         let table = table_of(&state, id)?;
         let found = find(&state, table, name)?.ok_or_else(|| no_constraint(table, name))?;
         let constraint = match (found, table.constraints()?.named.remove(name)) {
-            (Named::ForeignKey(key), _) => {
-                self.request.notices.warn(format!("foreign key {name} is not enforced: no row is checked"));
-                return self.mark_valid(id, name, key).await;
-            }
+            (Named::ForeignKey(_), _) => return self.validate_foreign_key(id, name).boxed().await,
             (_, Some(constraint)) if !constraint.validated => constraint,
             (_, Some(Constraint { check: Some(_), .. })) => return Ok(()),
             _ => {

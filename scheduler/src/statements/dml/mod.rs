@@ -23,7 +23,7 @@ mod written;
 
 use std::{fmt::Display, sync::Arc};
 
-use ancho_control::state::{Table, TableName};
+use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_core::{
     dialect::{folded, quoted},
     error::{Condition, Error, Result},
@@ -35,6 +35,7 @@ use ancho_exec::plan::changes::{NEW_COLUMN, WriteForm};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{CATALOG, object_name, policies::WriteRules, rows_schema},
+    distribute::topology::Topology,
 };
 use ancho_sql::parse::parse_query;
 use datafusion::{
@@ -54,7 +55,7 @@ use datafusion::{
 
 use self::target::Target;
 use super::{
-    constraints::defaults,
+    constraints::{defaults, key_actions::needed_on_delete},
     statement::{Statement, with_tables},
 };
 
@@ -119,6 +120,10 @@ impl Change {
         (cascades || tables.len() > 1).then(|| tables.iter().map(|name| Self { form: one(name), with: None }).collect())
     }
 
+    pub(crate) fn is_truncate(&self) -> bool {
+        matches!(self.form, Form::Truncate { .. })
+    }
+
     pub(crate) fn cascades(&self) -> bool {
         matches!(self.form, Form::Truncate { cascades: true, .. })
     }
@@ -132,8 +137,10 @@ impl Change {
     pub(crate) fn plan_in(&self, attempt: &Attempt, table: &Table) -> Result<Planned> {
         let is_restricted =
             matches!(self.form, Form::Merge(_)) && WriteRules::of(attempt.session(), &table.name)?.is_some();
-        match self.planned(table, is_restricted)? {
-            Planned::Clear if self.spares_hidden(attempt, table)? => {
+        let state = state_of(attempt)?;
+        let is_referenced = state.links_to(table.id).any(|link| link.child.id != table.id);
+        match self.planned(table, is_restricted, &needed_on_delete(&state, table.id))? {
+            Planned::Clear if is_referenced || self.spares_hidden(attempt, table)? => {
                 Ok(Planned::Changes(WriteForm::Deletes, every_row(table)?))
             }
             planned => Ok(planned),
@@ -163,13 +170,14 @@ impl Change {
     /// # Errors
     /// `Invalid` for columns that do not exist or are set twice; `Unsupported`, naming the clause.
     pub fn plan(&self, table: &Table) -> Result<Planned> {
-        self.planned(table, false)
+        self.planned(table, false, &[])
     }
 
-    fn planned(&self, table: &Table, has_policies: bool) -> Result<Planned> {
+    /// A `DELETE` gives the values of the `needed` columns with each row.
+    fn planned(&self, table: &Table, has_policies: bool, needed: &[String]) -> Result<Planned> {
         let planned = match &self.form {
             Form::Truncate { .. } => Planned::Clear,
-            Form::Delete(delete) => planned_delete(delete, table)?,
+            Form::Delete(delete) => planned_delete(delete, table, needed)?,
             Form::Update(update) => planned_update(update, table)?,
             Form::Merge(merge) => Planned::Changes(WriteForm::Changes, merge::query(merge, table, has_policies)?),
         };
@@ -205,6 +213,12 @@ impl Change {
             None => Ok(Some(query)),
         }
     }
+}
+
+/// The state that an attempt plans on.
+fn state_of(attempt: &Attempt) -> Result<Arc<ClusterState>> {
+    let topology = attempt.session().config().get_extension::<Topology>();
+    Ok(Arc::clone(&topology.ok_or_else(|| Error::internal("a write is planned outside a query"))?.state))
 }
 
 /// The update that gives a new column its default.
@@ -300,8 +314,8 @@ fn delete_target(delete: &Delete) -> Result<&TableWithJoins> {
     }
 }
 
-fn planned_delete(delete: &Delete, table: &Table) -> Result<Planned> {
-    if delete.selection.is_none() && delete.using.is_none() && delete.returning.is_none() {
+fn planned_delete(delete: &Delete, table: &Table, needed: &[String]) -> Result<Planned> {
+    if delete.selection.is_none() && delete.using.is_none() && delete.returning.is_none() && needed.is_empty() {
         return Ok(Planned::Clear);
     }
     let target = Target::of(&delete_target(delete)?.relation, table)?;
@@ -310,7 +324,12 @@ fn planned_delete(delete: &Delete, table: &Table) -> Result<Planned> {
     // The rows that are returned, or deleted in a source, are read with their columns.
     let (form, projection) = match delete.returning.is_some() || table.writes().reach_source() {
         true => (WriteForm::Changes, changed_rows(&target, table, Vec::new(), false)),
-        false => (WriteForm::Deletes, target.row_names()),
+        false if needed.is_empty() => (WriteForm::Deletes, target.row_names()),
+        false => {
+            let unread = |name: &String| (!needed.contains(name)).then(|| SqlExpr::value(Value::Null));
+            let values = table.schema.0.fields().iter().map(|field| unread(field.name())).collect();
+            (WriteForm::Changes, changed_rows(&target, table, values, false))
+        }
     };
     select.projection = projection;
     select.selection = delete.selection.clone();

@@ -13,7 +13,7 @@ use datafusion::logical_expr::{
     sqlparser::ast::{Assignment, MergeAction},
 };
 
-use super::{Change, Form, assigned, merge::does_nothing};
+use super::{Change, Form, assigned, merge::does_nothing, state_of};
 use crate::{context::StatementContext, write::WriteKind};
 
 /// The columns of such a statement, by their positions in the table.
@@ -25,7 +25,7 @@ pub(crate) struct Narrow {
 }
 
 impl Change {
-    /// `None` if the statement needs whole rows, may move a row to another partition, or changes its key.
+    /// `None` if the statement needs whole rows, may move a row to another partition, changes its key, or concerns a foreign key.
     pub(crate) fn narrow(&self, attempt: &Attempt, table: &Table) -> Result<Option<Narrow>> {
         if table.writes().reach_source() {
             return Ok(None);
@@ -45,6 +45,17 @@ impl Change {
         let partitioners = topology.map(|topology| topology.partitioners.clone()).unwrap_or_default();
         let mut special = partitioners.of(table)?.source_columns();
         special.extend(table.primary_key.iter().cloned());
+        for link in state_of(attempt)?.links(table.id) {
+            if link.parent.id == table.id {
+                if self.may_delete() {
+                    return Ok(None);
+                }
+                special.extend(link.key.referenced.iter().cloned());
+            }
+            if link.child.id == table.id {
+                special.extend(link.key.columns.iter().cloned());
+            }
+        }
         let generation = table.generation()?;
         special.extend(generation.identities.into_keys());
         for (name, generated) in generation.expressions {
@@ -61,6 +72,11 @@ impl Change {
         }
         let checked = (0..fields.len()).filter(|column| !set.contains(column) && read.contains(fields[*column].name()));
         Ok(Some(Narrow { checked: checked.collect(), assigned: set }))
+    }
+
+    fn may_delete(&self) -> bool {
+        let Form::Merge(merge) = &self.form else { return false };
+        merge.clauses.iter().any(|clause| matches!(clause.action, MergeAction::Delete { .. }))
     }
 
     /// Those of each `SET`, unless it inserts rows or returns any.

@@ -192,7 +192,7 @@ pub(crate) async fn hold(
         if memory.size() > MAX_HELD_BYTES {
             let text = format!(
                 "a statement with RETURNING, or with ON CONFLICT DO NOTHING over several keys, may change {} MiB of \
-                 rows, as may DML in WITH or a write through to a source; nothing was changed: change fewer rows at a time",
+                 rows, as may DML in WITH, a write through to a source, or a change of a table whose foreign keys have actions; nothing was changed: change fewer rows at a time",
                 MAX_HELD_BYTES >> 20
             );
             return Err(Error::invalid(text).with(Condition::LimitExceeded).into());

@@ -103,6 +103,9 @@ async fn in_place(engine: &StatementContext, name: &TableName, moment: &Moment, 
         let past = caller.await_store(time_travel::open(attempt.session(), name, moment).boxed()).await?;
         let changes = changes_between(&state, &past, &table)?;
         let plan = fitted(attempt.session(), Arc::clone(&past.rows), &table, &changes, Drops::Refuse).boxed().await?;
+        if state.links(table.id).next().is_some() {
+            return engine.write_linked(&attempt, (&state, &table), plan, WriteKind::Overwrite, caller).await;
+        }
         // The rows of another table, or from before a copy, may repeat this one's key.
         let former = state.layout_at(&table, Point::Version(past.version));
         let was_copied =

@@ -43,7 +43,7 @@ pub(super) type LaidOut = Option<(Arc<ClusterState>, Arc<Table>)>;
 
 impl Writer {
     /// Lays a table that [`growth::is_fresh`] out for the rows of a plan, which has its columns in order.
-    pub(super) async fn lay_out_for_plan(
+    pub(crate) async fn lay_out_for_plan(
         &self,
         attempt: &Attempt,
         (state, table, kind): (&ClusterState, &Table, WriteKind<'_>),
@@ -62,7 +62,7 @@ impl Writer {
 
     /// The same for a stream, whose first rows are held back until it has ended or proved large. Returns all rows,
     /// and a claim to hold while they are written.
-    pub(super) async fn lay_out_for_stream(
+    pub(crate) async fn lay_out_for_stream(
         &self,
         (state, table, kind): (&ClusterState, &Table, WriteKind<'_>),
         rows: SendableRecordBatchStream,

@@ -43,7 +43,7 @@ pub(crate) fn not_undoable(what: &str) -> Error {
 }
 
 /// An error that ends a transaction: what passes by itself helps a later one, not this.
-pub(super) fn given_up(error: Error) -> Error {
+pub(crate) fn given_up(error: Error) -> Error {
     match error.kind {
         ErrorKind::Unavailable | ErrorKind::StaleRoute => Error::conflict(format!(
             "{}; the transaction was given up and changed nothing, run it again",

@@ -1,5 +1,6 @@
 //! The transactions that this scheduler has begun.
 mod definitions;
+mod foreign_keys;
 mod locks;
 mod savepoints;
 
@@ -59,7 +60,7 @@ pub struct Transaction {
     /// Its statements and its commit wait here for each other before admission, so that they hold no slots meanwhile.
     pub(crate) queue: tokio::sync::Mutex<()>,
     reads: Arc<ReadSet>,
-    /// What its DDL has read, to verify a constraint or to copy a table.
+    /// What it has read to verify a constraint or to copy a table.
     premises: Arc<ReadSet>,
     pub(crate) ctids: Mutex<Ctids>,
     inner: Mutex<Inner>,
@@ -109,6 +110,7 @@ struct Inner {
     /// Why its DDL could not be applied to the last state that it read.
     lost_definitions: Option<Error>,
     redefined: Option<definitions::Redefined>,
+    deferral: foreign_keys::Deferral,
 }
 
 impl Inner {
@@ -164,6 +166,7 @@ impl Transaction {
             defining: None,
             lost_definitions: None,
             redefined: None,
+            deferral: foreign_keys::Deferral::default(),
         };
         let id = Uuid::now_v7().to_string();
         Self {
@@ -573,6 +576,11 @@ impl Transactions {
     }
 
     async fn apply(&self, transaction: &Transaction, caller: &Caller) -> Result<()> {
+        let has_failed = transaction.inner.lock().failed.is_some();
+        if !has_failed && let Err(error) = Box::pin(self.check_deferred(transaction, caller)).await {
+            self.writer.discard_transaction(&mut transaction.take_writes()).await;
+            return Err(super::given_up(error));
+        }
         let (mut own, rows, failed, isolation) = {
             let mut inner = transaction.inner.lock();
             inner.is_committing = true;

@@ -84,13 +84,21 @@ impl StatementContext {
             let steps = |engine: Self| {
                 let steps = async move {
                     let (result, writes) = engine.compute_parts(parts, parameters, caller).boxed().await?;
-                    let (selected, mut changed) = (result.num_rows() as u64, 0);
+                    let selected = result.num_rows() as u64;
                     if let Some(returned) = caller.returned() {
                         *admitted.lock() = Some(returned.admit(&result.schema(), &[result])?);
                     }
-                    for write in writes {
-                        changed = engine.write_held(&write, caller).boxed().await?;
-                    }
+                    let write_all = move |engine: Self| {
+                        let all = async move {
+                            let mut changed = 0;
+                            for write in writes {
+                                changed = engine.write_held(&write, caller).boxed().await?;
+                            }
+                            Ok::<u64, Error>(changed)
+                        };
+                        all.boxed()
+                    };
+                    let changed = engine.checking_keys_after(caller, Box::new(write_all)).boxed().await?;
                     Ok::<u64, Error>(if parts.last().is_some_and(|main| main.writes) { changed } else { selected })
                 };
                 steps.boxed()

@@ -142,7 +142,7 @@ impl Transaction {
         self.inner.lock().definitions.steps.iter().any(|step| step.redefines(table))
     }
 
-    /// What its DDL has read. The commit validates that at every isolation level.
+    /// What its DDL and its checks of foreign keys have read. The commit validates that at every isolation level.
     pub(crate) fn premises(&self) -> &Arc<ReadSet> {
         &self.premises
     }
@@ -156,11 +156,19 @@ impl Transaction {
         }
     }
 
+    /// Makes the commit fail if another transaction has altered a table since the snapshot.
+    pub(crate) fn depend_on_definition(&self, table: &Table) {
+        let stored = self.inner.lock().snapshot.as_ref().and_then(|(state, _)| state.tables.get(&table.id).cloned());
+        if let Some(stored) = stored {
+            self.premises.record_definition(&stored);
+        }
+    }
+
     /// The reads that its commit depends on. Those of a table that it drops or renames always count, or a copy of that
     /// table could lack committed rows.
     pub(super) fn validated_reads(&self, all: bool) -> Arc<ReadSet> {
         let inner = self.inner.lock();
-        match inner.snapshot.as_ref().filter(|_| inner.defining.is_some()) {
+        match inner.snapshot.as_ref().filter(|_| inner.defining.is_some() || !self.premises.is_empty()) {
             Some((snapshot, _)) => {
                 let displaced: BTreeSet<TableId> = inner.definitions.displaced.tables.keys().copied().collect();
                 let reads = self.reads.of_committed(snapshot, (!all).then_some(&displaced));

@@ -19,6 +19,7 @@ pub(super) struct Savepoint {
     rows: u64,
     read_only: Option<bool>,
     displaced: Displaced,
+    deferral: super::foreign_keys::Deferral,
     /// Positions in the DDL steps, the log of writes and the log of settings.
     pub(super) steps: usize,
     writes: usize,
@@ -67,6 +68,7 @@ impl Transaction {
             rows: inner.rows,
             read_only: inner.read_only,
             displaced: inner.definitions.displaced.clone(),
+            deferral: inner.deferral.clone(),
             steps: inner.definitions.steps.len(),
             writes,
             settings: inner.settings.position(),
@@ -100,6 +102,7 @@ impl Transactions {
             inner.definitions.steps.truncate(saved.steps);
             inner.redefined = None;
             inner.definitions.displaced.clone_from(&saved.displaced);
+            inner.deferral.clone_from(&saved.deferral);
             inner.settings.roll_back_to(saved.settings);
             inner.locks.grants.truncate(saved.locks);
             (inner.rows, inner.read_only, inner.touched) = (saved.rows, saved.read_only, Instant::now());
