@@ -203,7 +203,7 @@ impl Tuning {
             Self::NoTriggers => {
                 let acting = state
                     .links_to(table.id)
-                    .find(|link| !only_checks(link.on_delete()) || !only_checks(link.on_update()));
+                    .find(|link| !only_checks(link.key.on_delete()) || !only_checks(link.key.on_update()));
                 acting.map_or(Ok(()), |link| Err(Error::unsupported(format!(
                     "DISABLE TRIGGER ALL would not stop the actions of foreign key {} of table {}; make that key NOT ENFORCED",
                     link.name, link.child.name
