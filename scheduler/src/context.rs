@@ -593,6 +593,25 @@ impl StatementContext {
         kind: WriteKind<'_>,
         caller: &Caller,
     ) -> PlanResult<u64> {
+        // An update of some columns assigns none of a foreign key, and a transaction refuses an overwrite.
+        if checks_of(state, table, kind).is_empty()
+            || UpdateForm::of(input.schema().fields()).is_some()
+            || (kind.overwrites() && self.within.is_some())
+        {
+            return Box::pin(self.write_unchecked(attempt, (state, table), input, kind, caller)).await;
+        }
+        self.write_linked(attempt, (state, table), input, kind, caller).await
+    }
+
+    /// The same without regard to foreign keys.
+    pub(crate) async fn write_unchecked(
+        &self,
+        attempt: &Attempt,
+        (state, table): (&ClusterState, &Table),
+        input: LogicalPlan,
+        kind: WriteKind<'_>,
+        caller: &Caller,
+    ) -> PlanResult<u64> {
         check_takes_writes(state, table, kind)?;
         let policy = self.row_policy(attempt, table, kind)?;
         let mut written = if let Some(transaction) = &self.within {

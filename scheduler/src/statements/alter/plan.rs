@@ -18,7 +18,10 @@ use ancho_core::{
 };
 use ancho_planner::catalog::aggregates::check_filters;
 use arrow::datatypes::Field;
-use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::ColumnDef};
+use datafusion::{
+    execution::SessionState,
+    logical_expr::sqlparser::ast::{ColumnDef, DropBehavior},
+};
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{
@@ -134,7 +137,12 @@ impl Plan {
                 if is_new { self.keep_collation(session, &column.definition) } else { Ok(()) }
             }
             Action::DropColumn { name, if_exists: true, .. } if self.table().schema.0.index_of(name).is_err() => Ok(()),
-            Action::DropColumn { name, .. } => {
+            Action::DropColumn { name, behavior, .. } => {
+                let (cascades, id) = (*behavior == Some(DropBehavior::Cascade), self.former.id);
+                let depends = |child: TableId, key: &ForeignKey| {
+                    key.is_enforced && key.referenced.contains(name) && !(child == id && key.columns.contains(name))
+                };
+                self.drop_foreign_keys(state, &depends, &format!("column {name}"), cascades)?;
                 self.drop_indexes_of(state, name)?;
                 if self.adds_columns && self.table().schema.0.fields().len() == 1 {
                     self.keeps_dropped = true;
