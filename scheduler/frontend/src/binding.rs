@@ -276,6 +276,11 @@ pub(crate) fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, Arrow
     if is_text(given.data_type()) && literals::has_text_form(wanted) {
         return literals::read(given, wanted, false, |_, _| None).map_err(|error| ArrowError::CastError(error.message));
     }
+    if is_text(given.data_type()) && matches!(wanted, DataType::Date32 | DataType::Timestamp(_, None)) {
+        let texts = cast(given, &DataType::Utf8)?;
+        let local = texts.as_string::<i32>().iter().map(|text| text.map(ancho_core::calendar::offsets::without_offset));
+        return infinity::cast(&(Arc::new(arrow::array::StringArray::from_iter(local)) as ArrayRef), wanted);
+    }
     let fitted = infinity::cast(given, wanted)?;
     // Text is read by the rules of SQL, a float is the nearest one, NULL is NULL: these need not come back as the same.
     if is_text(given.data_type())

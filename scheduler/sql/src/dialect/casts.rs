@@ -166,6 +166,7 @@ pub(super) fn attempted(TryCast { mut expr, field }: TryCast, schema: &DFSchema)
 
 /// The value in a form whose plain cast to `to` is what a dialect stores in such a column.
 pub(crate) fn prepared(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Result<Expr> {
+    let value = crate::bind::zones::assignable(dialect, value, to, schema);
     Ok(if dialect.is_postgresql() { converted(value, to, schema) } else { value })
 }
 
