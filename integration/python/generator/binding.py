@@ -191,6 +191,39 @@ def _interval_percentile(scope: Scope) -> Relation:
     return subquery(scope, template, key, days, table.node, a=key.domain, z=BIGINT.domain(20 * 86400))
 
 
+def _intervals(scope: Scope) -> Relation:
+    """Equally long intervals in hours and in days, under an operator that compares them."""
+    table = _table(scope)
+    identifier, key = table.columns[:2]
+    count = cast(remainder(scope.over(table.columns).leaf(Kind.INT), 4), INT)
+    span = "CASE WHEN {0} % 2 = 0 THEN abs({2}) * INTERVAL '1 day' ELSE abs({2}) * INTERVAL '12 hours' END"
+    rows = f"WITH i AS (SELECT {{0}} AS id, {{1}} AS k, {span} AS v FROM {{3}})"
+    seconds = "CAST(extract(epoch FROM {}) AS BIGINT)".format
+    operator = scope.pick("UNION", "INTERSECT", "EXCEPT", "INTERSECT ALL", "EXCEPT ALL")
+    body = scope.pick(
+        f"SELECT {seconds(scope.pick('min(v)', 'max(v)'))} AS a, count(DISTINCT v) AS z FROM i GROUP BY k",
+        f"SELECT {seconds('v')} AS a, count(*) AS z FROM i GROUP BY v",
+        f"SELECT {seconds('v')} AS a, count(*) OVER () AS z FROM (SELECT DISTINCT v FROM i) AS d",
+        f"SELECT {seconds('v')} AS a, count(*) OVER () AS z"
+        f" FROM (SELECT v FROM i WHERE id % 2 = 0 {operator} SELECT v FROM i WHERE id % 2 = 1) AS d",
+        "SELECT rank() OVER (ORDER BY v NULLS LAST) AS a, count(*) OVER (PARTITION BY v) AS z FROM i",
+        f"SELECT {seconds('v')} AS a, count(*) OVER () AS z FROM i WHERE v IN (SELECT v FROM i WHERE id % 2 = 1)",
+    )
+    args = (identifier, key, count, table.node)
+    return subquery(scope, f"{rows} {body}", *args, a=BIGINT.domain(MAX_ROWS + 4 * 86400), z=_COUNT)
+
+
+def _compounding(scope: Scope) -> Relation:
+    """A recursive term with fractions, which is rounded to the type of the first. PostgreSQL refuses it."""
+    table, name = _table(scope), scope.context.alias("w")
+    start = cast(remainder(scope.over(table.columns).leaf(Kind.INT), 1000), BIGINT)
+    template = (
+        f"WITH RECURSIVE {name} AS (SELECT {{}} AS a, 1 AS z FROM {{}} UNION ALL"
+        f" SELECT a * {scope.pick('1.055', '0.5', '1.5e0')}, z + 1 FROM {name} WHERE z < 3) SELECT * FROM {name}"
+    )
+    return subquery(scope, template, start, table.node, a=BIGINT.domain(3000), z=INT.domain(3))
+
+
 def _pivot(scope: Scope) -> Relation:
     table, alias = _table(scope), scope.context.alias("q")
     key, value = scope.pick(*table.columns), scope.pick(*table.columns)
@@ -272,8 +305,9 @@ _SHARED: dict[Form, float] = {
     _varying_offset: 1,
     _grouped_unnest: 0.5,
     _row_in_subquery: 1,
+    _intervals: 1.5,
 }
-DUCKDB_FORMS = _SHARED | {_pivot: 2, _unpivot: 1, _ordered_aggregates: 2}
+DUCKDB_FORMS = _SHARED | {_pivot: 2, _unpivot: 1, _ordered_aggregates: 2, _compounding: 0.5}
 POSTGRESQL_FORMS = _SHARED | {_interval_percentile: 0.5}
 
 

@@ -41,10 +41,17 @@ def _storable(scope: Scope, value: Expr, target: Column) -> Expr:
     return expr(value.domain, "coalesce({}, {})", value, values.literal(value.kind, scope.pick(*target.pool)))
 
 
+def _assigned(scope: Scope, target: Column) -> Expr:
+    """A value of the column's kind, or a fraction that an integer column rounds."""
+    if target.type.kind == Kind.INT and scope.chance(0.2):
+        return remainder(scope.operand(Kind.DECIMAL), values.BOUND - 1)
+    return scope.operand(target.type.kind)
+
+
 def _assignments(scope: Scope, table: Table) -> Series | None:
     columns = [entry for entry in table.columns[1:] if entry.name not in table.primary_key]
     chosen = scope.rng.sample(columns, min(len(columns), scope.pick(1, 1, 2)))
-    new = ((entry, _storable(scope, scope.operand(entry.type.kind), entry)) for entry in chosen)
+    new = ((entry, _storable(scope, _assigned(scope, entry), entry)) for entry in chosen)
     return Series(tuple(Fragment(f"{entry.name} = {{}}", (value,)) for entry, value in new)) if chosen else None
 
 

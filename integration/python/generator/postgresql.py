@@ -27,7 +27,7 @@ _SPELLINGS = (
     (r"\bTINYINT\b", "SMALLINT"),
     (r"\bVARCHAR\b", "TEXT"),
     (r"\bTRY_CAST\b", "CAST"),
-    (r" \^ ", " # "),
+    (" XOR ", " # "),
     (r"\b[\d.]+e0\b", r"\g<0>::float"),
     (r"\bLEFT (SEMI|ANTI) JOIN\b", "LEFT JOIN"),
     (r"\b(contains|ends_with)\(", "starts_with("),

@@ -32,8 +32,8 @@ class Regenerate(unittest.TestCase):
         self.assertEqual((text, len(changes), problems), (right, 1, []))
 
     def test_an_equivalent_query_is_asked_instead(self):
-        text, _, _ = regenerated("# duckdb: SELECT\n# duckdb: xor(2, 3)\nquery ? rowsort\nSELECT 2 ^ 3\n")
-        self.assertTrue(text.endswith("query I rowsort\nSELECT 2 ^ 3\n----\n1\n"), text)
+        text, _, _ = regenerated("# duckdb: SELECT\n# duckdb: xor(2, 3)\nquery ? rowsort\nSELECT 2 XOR 3\n")
+        self.assertTrue(text.endswith("query I rowsort\nSELECT 2 XOR 3\n----\n1\n"), text)
 
     def test_what_the_oracle_contradicts_is_a_problem(self):
         for text, problem in [

@@ -55,3 +55,10 @@ def after_epoch(scope: Scope, kind: Kind) -> Expr:
 def bucket(scope: Scope, kind: Kind) -> Expr:
     width = scope.pick("7 days", "3 months", *(("90 minutes",) if kind == Kind.TIMESTAMP else ()))
     return expr(Domain(kind), f"time_bucket(INTERVAL '{width}', {{}})", scope.expr(kind))
+
+
+@GRAMMAR.rule(0.2, Kind.INT)
+def fraction_of_a_second(scope: Scope, kind: Kind) -> Expr:
+    text = "'1970-01-01 00:00:01.' || CAST(abs({}) AS VARCHAR), '%Y-%m-%d %H:%M:%S.%f'"
+    digits, domain = remainder(scope.expr(kind), 1000), BIGINT.domain(2000)
+    return expr(domain, f"epoch_ms(to_timestamp({text}))", digits, duckdb=f"epoch_ms(strptime({text}))")

@@ -56,3 +56,16 @@ def element(scope: Scope, kind: Kind) -> Expr:
 def length(scope: Scope, kind: Kind) -> Expr:
     source, _ = _list(scope, scope.pick(*_ELEMENTS))
     return expr(_LENGTH, scope.pick("len({})", "length({})", "len(list_distinct({}))"), source)
+
+
+@GRAMMAR.rule(0.3, Kind.INT)
+def total(scope: Scope, kind: Kind) -> Expr | None:
+    source, domain = _written(scope, kind)
+    bound = 3 * domain.bound
+    return expr(BIGINT.domain(bound), "CAST(list_sum({}) AS BIGINT)", source) if bound <= BIGINT.capacity else None
+
+
+@GRAMMAR.rule(0.3, Kind.BOOL)
+def overlap(scope: Scope, kind: Kind) -> Expr:
+    elements = scope.pick(*_ELEMENTS)
+    return expr(Domain(kind), "array_has_any({}, {})", _written(scope, elements)[0], _written(scope, elements)[0])

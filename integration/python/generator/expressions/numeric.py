@@ -88,7 +88,7 @@ def modulo(scope: Scope, kind: Kind) -> Expr:
 def bitwise(scope: Scope, kind: Kind) -> Expr:
     left, right = small(scope.expr(kind)), small(scope.operand(kind))
     domain = union((left.domain, right.domain))
-    template, duckdb = scope.pick(("({} & {})", None), ("({} | {})", None), ("({} ^ {})", "xor({}, {})"))
+    template, duckdb = scope.pick(("({} & {})", None), ("({} | {})", None), ("({} XOR {})", "xor({}, {})"))
     return expr(replace(domain, bound=2 * domain.bound + 1), template, left, right, duckdb=duckdb)
 
 
@@ -116,15 +116,12 @@ def rounding(scope: Scope, kind: Kind) -> Expr:
 
 
 def to_integer(scope: Scope, value: Expr) -> Expr:
-    """Ancho truncates a fraction, and DuckDB rounds it. TRY_CAST stands where a value may not fit."""
+    """A cast that may round. TRY_CAST stands where a value may not fit."""
     to = scope.pick(*INTEGERS)
-    may_fail = value.domain.bound > to.capacity or (
-        value.kind == Kind.DOUBLE and scope.context.database.special_doubles
-    )
+    bound = value.domain.bound + (value.kind in (Kind.DECIMAL, Kind.DOUBLE))
+    may_fail = bound > to.capacity or (value.kind == Kind.DOUBLE and scope.context.database.special_doubles)
     function = "TRY_CAST" if may_fail or scope.chance(0.1) else "CAST"
-    whole = "trunc({})" if value.kind in (Kind.DECIMAL, Kind.DOUBLE) else "{}"
-    domain = to.domain(min(max(value.domain.bound, 1), to.capacity + 1))
-    return expr(domain, f"{function}({{}} AS {to.name})", value, duckdb=f"{function}({whole} AS {to.name})")
+    return expr(to.domain(min(max(bound, 1), to.capacity + 1)), f"{function}({{}} AS {to.name})", value)
 
 
 def to_decimal(scope: Scope, value: Expr) -> Expr | None:
