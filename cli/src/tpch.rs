@@ -65,16 +65,25 @@ pub fn total_rows(data: &GeneratedData) -> u64 {
 /// # Errors
 /// The cluster cannot load them, or a table has another number of rows than the files.
 pub async fn load(url: &str, data: &GeneratedData, buckets: u32) -> anyhow::Result<()> {
-    load_through(&mut Connection::open(url).await?, &data.dataset(), buckets).await
+    let data = data.dataset();
+    load_spec(&mut Connection::open(url).await?, &data, &data.yaml(buckets)).await
 }
 
-/// As [`load`] for the tables of any benchmark.
+/// As [`load`] for the tables of any benchmark, which may also write to them.
 pub(crate) async fn load_through(connection: &mut Connection, data: &Dataset, buckets: u32) -> anyhow::Result<()> {
-    let yaml = data.yaml(buckets);
+    load_spec(connection, data, &writable(&data.yaml(buckets))).await
+}
+
+/// A benchmark's spec, with datasets that take writes.
+pub(crate) fn writable(yaml: &str) -> String {
+    yaml.replace("refresh_mode: full", "refresh_mode: full\n      write_mode: acceleration")
+}
+
+async fn load_spec(connection: &mut Connection, data: &Dataset, yaml: &str) -> anyhow::Result<()> {
     let progress = bar(data.total_rows(), "loading the cluster");
     let watching = connection.clone();
     let applied = tokio::select! {
-        applied = apply::send(connection, &yaml) => applied,
+        applied = apply::send(connection, yaml) => applied,
         never = watch_rows(watching, data, &progress) => match never {},
     };
     progress.finish_and_clear();

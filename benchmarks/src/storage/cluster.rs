@@ -236,6 +236,7 @@ impl Run<'_> {
         format!(
             "datasets:\n  - name: {table}\n    from: file://{}/\n    params:\n      file_format: parquet\n    \
              acceleration:\n      engine: cayenne\n      mode: file\n      refresh_mode: full\n      \
+             write_mode: acceleration\n      \
              partition_by: [\"bucket({}, l_orderkey)\"]{key}\n",
             dir.display(),
             self.options.buckets

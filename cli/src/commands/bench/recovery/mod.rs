@@ -166,7 +166,8 @@ async fn with_tpch(
     let cluster = Cluster { dir, executors, streams: None, keep: false };
     with_cluster(&cluster, async |url: String, _| {
         let mut connection = Connection::open(&url).await?;
-        let yaml = datasets_yaml(&data.dir, DEFAULT_BUCKETS).replace("enabled: true", acceleration);
+        let yaml =
+            crate::tpch::writable(&datasets_yaml(&data.dir, DEFAULT_BUCKETS)).replace("enabled: true", acceleration);
         if let Some(failure) = apply::send(&mut connection, &yaml).await?.failures().next() {
             return Err(failure.into());
         }

@@ -68,9 +68,10 @@ impl Bench<'_> {
     }
 }
 
-/// A dataset with default settings.
+/// A dataset that takes writes, and otherwise has default settings.
 pub(super) fn dataset(table: Table, from: &str) -> Value {
-    json!({"name": table.name(), "from": from, "params": {"file_format": "parquet"}, "acceleration": {"enabled": true}})
+    let acceleration = json!({"write_mode": "acceleration"});
+    json!({"name": table.name(), "from": from, "params": {"file_format": "parquet"}, "acceleration": acceleration})
 }
 
 pub(super) async fn apply(connection: &mut Connection, datasets: &[Value]) -> anyhow::Result<()> {
