@@ -10,6 +10,7 @@ mod bench;
 mod cluster;
 mod clustering;
 mod cold_tier;
+mod foreign_keys;
 mod index_joins;
 mod lookups;
 pub(crate) mod peer;

@@ -29,6 +29,11 @@ pub const SECTIONS: &[Section] = &[
         run: |bench| Box::pin(super::transactions::run(bench)),
     },
     Section {
+        name: "foreign-keys",
+        about: "A load into a table with a foreign key, beside the same load without it",
+        run: |bench| Box::pin(super::foreign_keys::run(bench)),
+    },
+    Section {
         name: "write-back",
         about: "Commits with write-back to a PostgreSQL server that is 50 ms away, beside commits without a source",
         run: |bench| Box::pin(super::write_back::run(bench)),

@@ -4,6 +4,7 @@ mod booleans;
 mod catalog;
 mod clauses;
 pub(crate) mod constraints;
+mod foreign_keys;
 mod generated_columns;
 mod notices;
 mod sessions;

@@ -10,6 +10,7 @@ mod journals;
 pub(crate) mod ledger;
 mod migrations;
 mod model;
+mod orphans;
 mod replicas;
 pub(crate) mod row_order;
 mod scrub;

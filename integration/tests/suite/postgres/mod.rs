@@ -5,6 +5,7 @@ mod casts;
 mod catalog;
 mod dialect;
 mod dumps;
+mod foreign_keys;
 mod foreign_tables;
 pub(crate) mod harness;
 mod infinity;

@@ -103,10 +103,13 @@ fn queries_portals_and_cursors_get_the_expected_messages() {
         let port = port_of(&cluster.postgres_url())?;
         check_messages(port).await?;
         let mut client = Raw::log_in(port).await?;
-        for (level, notices) in [("notice", "N NOTICE 00000, N WARNING 01000"), ("warning", "N WARNING 01000")] {
+        for (level, notices) in [
+            ("notice", "N NOTICE 00000, C CREATE TABLE, N WARNING 25P01"),
+            ("warning", "C CREATE TABLE, N WARNING 25P01"),
+        ] {
             client.ask(&[query(&format!("SET client_min_messages = {level}"))]).await?;
-            let create = format!("CREATE UNLOGGED TABLE at_{level} (k INT REFERENCES t (k))");
-            assert_eq!(client.ask(&[query(&create)]).await?, format!("{notices}, C CREATE TABLE, Z I"));
+            let create = format!("CREATE UNLOGGED TABLE at_{level} (k INT); COMMIT");
+            assert_eq!(client.ask(&[query(&create)]).await?, format!("{notices}, C COMMIT, Z I"));
         }
         cluster.stop().await
     });

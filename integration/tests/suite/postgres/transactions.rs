@@ -150,20 +150,23 @@ fn flight_sql_has_savepoints_and_the_new_ddl() {
         client.update("CREATE TABLE t (k INT PRIMARY KEY, parent INT REFERENCES t ON DELETE CASCADE)").await?;
         client.update("ALTER TABLE t ALTER parent SET NOT NULL").await?;
         let open = client.begin().await?;
-        for sql in ["INSERT INTO t VALUES (1, 8)", "SAVEPOINT a", "INSERT OR REPLACE INTO t VALUES (1, 9)"] {
+        for sql in ["INSERT INTO t VALUES (1, 1)", "SAVEPOINT a", "INSERT OR REPLACE INTO t VALUES (1, 9), (9, 9)"] {
             open.update(sql).await?;
         }
         ensure!(open.update("INSERT INTO t VALUES (2, NULL)").await.is_err() && open.query("SELECT 1").await.is_err());
         open.update("ROLLBACK TO a").await?;
         open.commit().await?;
         client.update("BEGIN; SAVEPOINT a; DELETE FROM t; ROLLBACK TO a; COMMIT").await?;
-        ensure!(first_column(&client.query("SELECT parent FROM t").await?)? == ["8"]);
+        ensure!(first_column(&client.query("SELECT parent FROM t").await?)? == ["1"]);
         client.update("ALTER TABLE t ALTER parent DROP NOT NULL").await?;
         client.update("INSERT INTO t VALUES (2, NULL)").await?;
         let deleted = client.query("WITH d AS (DELETE FROM t WHERE k = 2 RETURNING k) SELECT k + 1 FROM d").await?;
         ensure!(first_column(&deleted)? == ["3"] && first_column(&client.query("SELECT k FROM t").await?)? == ["1"]);
         let shown = first_column(&client.query("SHOW CREATE TABLE t").await?)?.concat();
-        ensure!(shown.contains("FOREIGN KEY (parent) REFERENCES t (k) ON DELETE CASCADE NOT ENFORCED"), "{shown}");
+        ensure!(
+            shown.contains("FOREIGN KEY (parent) REFERENCES t (k) ON DELETE CASCADE") && !shown.contains("ENFORCED"),
+            "{shown}"
+        );
 
         let begun =
             client.action("BeginTransaction", ActionBeginTransactionRequest {}.as_any().encode_to_vec()).await?;

@@ -49,6 +49,20 @@ fn writes_follow_the_stored_definitions(fixture: &Fixture) -> anyhow::Result<()>
     fixture.replay("forms_changes.txt")
 }
 
+/// To be called after the writes, which have made more orphans.
+fn foreign_keys_wait_for_their_owner(fixture: &Fixture) -> anyhow::Result<()> {
+    const ENFORCE: &str = "ALTER TABLE app.lines ALTER CONSTRAINT of_order ENFORCED";
+    let listed = "SELECT table_name FROM information_schema.table_constraints WHERE constraint_type = 'FOREIGN KEY' \
+                  AND enforced = 'NO' AND table_name IN ('lines', 'refunds') ORDER BY 1";
+    fixture.wait_for(listed, &["lines", "refunds"])?;
+    fails_with(fixture.sql(ENFORCE), "SQLSTATE 23503")?;
+    fixture.sql(&format!("DELETE FROM app.lines WHERE order_id NOT IN (SELECT id FROM app.orders); {ENFORCE}"))?;
+    fixture.wait_for(listed, &["refunds"])?;
+    fixture.wait_for("SELECT id FROM app.lines", &["2"])?;
+    fixture.sql("DELETE FROM app.orders WHERE id = 2")?;
+    fixture.wait_for("SELECT count(*) FROM app.lines", &["0"])
+}
+
 fn a_dataset_that_was_written_to_waits_for_its_owner(fixture: &Fixture) -> anyhow::Result<()> {
     const IDS: &str = "SELECT id FROM stock ORDER BY id";
     fixture.write("files/stock.csv", "id,item\n1,desk\n")?;
@@ -70,6 +84,7 @@ fn rows_and_definitions_are_kept_and_take_writes() {
         finalize(fixture)?;
         rows_are_kept(fixture)?;
         writes_follow_the_stored_definitions(fixture)?;
+        foreign_keys_wait_for_their_owner(fixture)?;
         a_dataset_that_was_written_to_waits_for_its_owner(fixture)
     });
 }
