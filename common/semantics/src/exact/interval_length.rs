@@ -39,6 +39,16 @@ pub fn from_sortable() -> Arc<ScalarUDF> {
     Leaves { are: |own| *own == SORTABLE, become_type: INTERVAL, convert: decode }.function("ancho_sorted_interval")
 }
 
+/// The name of [`by_fields`].
+pub const BY_FIELDS: &str = "ancho_by_fields";
+
+/// Returns its argument. It marks intervals that go by months, then days, as they do in SQL that 0.3.0 stored.
+#[must_use]
+pub fn by_fields() -> Arc<ScalarUDF> {
+    let same = Udf::of_any(BY_FIELDS, 1, |types| Ok(types[0].clone()), |mut call| Ok(call.args.swap_remove(0)));
+    same.adding_no_nulls().named_as_argument().function()
+}
+
 /// Whether values of a type are intervals, or contain some.
 #[must_use]
 pub fn has_intervals(data_type: &DataType) -> bool {

@@ -91,6 +91,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         year_bounds::date_part_within_bounds(),
         named_cast::named_cast(),
         interval_length::interval_length(),
+        interval_length::by_fields(),
         interval_length::sortable(),
         interval_length::from_sortable(),
         fraction_formats::function(),

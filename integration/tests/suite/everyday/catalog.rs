@@ -183,6 +183,34 @@ fn days_can_be_added_across_changes_of_the_offset() {
                 "4,4,4,4,4",
             ),
             Gives("SELECT cardinality(range(t, t + INTERVAL '3 days', INTERVAL '1 day')) FROM z WHERE k = 3", "3"),
+            // A skipped time, a repeated one, and summer time after 2099.
+            Runs("CREATE TABLE said (k INT PRIMARY KEY, s TEXT, t TIMESTAMPTZ)"),
+            Runs(
+                "INSERT INTO said VALUES (1, '2024-03-31 02:30', '2024-03-31 02:30'), (2, '2024-10-27 02:30:00', NULL), \
+                 (3, '2100-07-01 14:00:00', '2100-07-01 14:00:00')",
+            ),
+            Runs("INSERT INTO said (k) VALUES (2) ON CONFLICT (k) DO UPDATE SET t = '2024-10-27 02:30'"),
+            Gives("SELECT to_unixtime(t) FROM said ORDER BY k", "1711848600,1729992600,4118126400"),
+            Gives("SELECT k FROM said WHERE t = s::timestamptz AND t = TRY_CAST(s AS TIMESTAMPTZ) ORDER BY k", "1,2,3"),
+            Gives(
+                "SELECT k FROM said WHERE t IN ('2024-10-27 02:30', TIMESTAMPTZ '2024-03-31 02:30') ORDER BY k",
+                "1,2",
+            ),
+            Gives("SELECT in_dialect('postgresql', t = s::timestamptz) FROM said", "true,true,true"),
+            Gives("SELECT count(in_dialect('ancho 0.3', TRY_CAST(s AS TIMESTAMPTZ))) FROM said", "1"),
+            Gives(
+                "SELECT concat_ws(' ', extract(hour FROM u), u::date, to_unixtime(date_trunc('day', u))) \
+                 FROM (SELECT t + INTERVAL '630 minutes' AS u FROM said WHERE k = 3) AS late",
+                "0 2100-07-02 4118162400",
+            ),
+            Gives(
+                "SELECT to_unixtime(t) FROM (SELECT t FROM said WHERE k = 1 UNION SELECT DATE '2024-07-01') AS u ORDER BY 1",
+                "1711848600,1719784800",
+            ),
+            Runs("SET TIME ZONE 'America/Santiago'"),
+            Gives("SELECT to_unixtime('2025-09-07'::timestamptz)", "1757217600"),
+            Gives("SELECT k FROM said WHERE t >= '2025-09-07'", "3"),
+            Runs("SET TIME ZONE 'Europe/Berlin'"),
             Fails("SELECT approx_distinct(k) OVER (ORDER BY t RANGE INTERVAL '1 day' PRECEDING) FROM z", "in hours"),
             Gives(
                 "SELECT approx_distinct(k) OVER (ORDER BY t RANGE INTERVAL '1 day' PRECEDING) FROM z WHERE k < 5 \

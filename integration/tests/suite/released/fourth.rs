@@ -1,4 +1,5 @@
 //! A stored cluster of version 4, with a topic's table, a view in buckets of its hash, and the sketches of JSON paths.
+mod stored_sql;
 mod whole;
 
 use ancho_integration::{kafka::Kafka, run, turns};

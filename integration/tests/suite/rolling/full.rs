@@ -39,9 +39,6 @@ const DEFINITIONS: &[&str] = &[
     "INSERT INTO {s}.laps (took) VALUES (INTERVAL '1 day')",
     // Large enough for stored block checksums.
     "CREATE TABLE {s}.large AS SELECT value AS k, md5(CAST(value AS VARCHAR)) AS h FROM range(30000)",
-    // Both binaries must put a row into the same partition, although they may differ in how a cast rounds.
-    "CREATE TABLE {s}.cut (x DOUBLE, n INT) PARTITION BY (CAST(x AS INT))",
-    "INSERT INTO {s}.cut VALUES (1.2, 0), (1.7, 0), (-1.7, 0)",
     "CREATE TYPE {s}.urgency AS ENUM ('low', 'high')",
     "CREATE SEQUENCE {s}.numbers",
     "CREATE FUNCTION {s}.twice(n INT) RETURNS INT RETURN 2 * n",
@@ -59,6 +56,20 @@ const DEFINITIONS: &[&str] = &[
     "ALTER USER {s} SET workload_class = {s}",
 ];
 
+/// Both binaries must put a row into the same partition, although only today's cast rounds.
+const CUT: &str = "CREATE TABLE {s}.cut (x DOUBLE, n INT, whole INT GENERATED ALWAYS AS ({e})) PARTITION BY ({e})";
+
+/// Until finalize, today's binary stores that expression only with the meaning of the last release.
+async fn create_cut(client: &Client, schema: &str) -> anyhow::Result<()> {
+    let create = |expression: &str| CUT.replace("{s}", schema).replace("{e}", expression);
+    if let Err(refused) = client.update(&create("CAST(x AS INT)")).await {
+        ensure!(refused.to_string().contains("cluster upgrade finalize"), "{refused}");
+        client.update(&create("in_dialect('ancho 0.3', CAST(x AS INT))")).await?;
+    }
+    client.update(&format!("INSERT INTO {schema}.cut (x, n) VALUES (1.2, 0), (1.7, 0), (-1.7, 0)")).await?;
+    Ok(())
+}
+
 /// Writes after which [`READS`] give the same rows, however often they run.
 const WRITES: &[&str] = &[
     "UNDROP TABLE {s}.dropped",
@@ -69,7 +80,7 @@ const WRITES: &[&str] = &[
     "ANALYZE {s}.large",
     "UPDATE {s}.large SET k = k + 0 WHERE k % 2 = 0",
     "OPTIMIZE TABLE {s}.large",
-    "INSERT INTO {s}.cut VALUES (1.2, 0), (1.7, 0), (-1.7, 0)",
+    "INSERT INTO {s}.cut (x, n) VALUES (1.2, 0), (1.7, 0), (-1.7, 0)",
     "UPDATE {s}.cut SET n = 1 WHERE x = 1.7",
     r#"INSERT INTO {s}.tickets (author, urgency, doc) VALUES ('other', 'low', '{"n": 1}')"#,
     "REFRESH MATERIALIZED VIEW {s}.counted",
@@ -154,6 +165,7 @@ impl Rounds {
         self.schemas.push(format!("round_{round}"));
         self.source.execute(&format!("INSERT INTO followed VALUES ({round})")).await?;
         execute(&first, DEFINITIONS, &self.schemas[round]).await?;
+        create_cut(&first, &self.schemas[round]).await?;
         let dataset = format!(
             "datasets: [{{name: round_{round}.readings, from: 'file://{}/readings.csv', \
              params: {{csv_null: ['-', '..'], csv_skip_after_header: 1}}, acceleration: {{enabled: true}}}}]",
@@ -177,9 +189,16 @@ impl Rounds {
             expect(&user, &format!("SELECT CAST(n AS INT) FROM {schema}.total"), "218").await?;
             expect(&user, &format!("SELECT author FROM {schema}.tickets"), schema).await?;
         }
-        // The last release made this table, and cuts fractions.
-        let keys = "SELECT string_agg(split_part(partition_key, '=', -1), ' ' ORDER BY rows) FROM system.partitions WHERE table_name = 'round_0.cut'";
-        expect(&admin, keys, "-1 1").await?;
+        // Only a table that was made after finalize rounds.
+        let is_finalized = cluster_version(cluster).await? > RELEASED_VERSION;
+        for (made, schema) in self.schemas.iter().enumerate() {
+            let expected = if is_finalized && made == round { "-2 1 2" } else { "-1 1" };
+            let keys = format!(
+                "SELECT string_agg(DISTINCT key, ' ' ORDER BY key) FROM (SELECT split_part(partition_key, '=', -1) AS key \
+                 FROM system.partitions WHERE table_name = '{schema}.cut' UNION SELECT whole::text FROM {schema}.cut) AS keys"
+            );
+            expect(&admin, &keys, expected).await?;
+        }
         let rounds = self.schemas.len().to_string();
         wait_until("the change stream goes on", LIMIT, || async {
             expect(&admin, "SELECT count(*) FROM followed", &rounds).await.map(Some)

@@ -222,6 +222,9 @@ impl Binder<'_> {
     pub(super) fn adapted(&self, mut expr: Expr, scope: &Scope<'_>) -> Result<Expr> {
         self.check_operands(&expr, scope.schema)?;
         self.adapt_times(&mut expr, scope.schema);
+        if self.dialect.is_former() {
+            crate::logical::intervals::former::in_operands(&mut expr, self.dialect, scope.schema);
+        }
         if !self.is_postgresql() {
             return self.with_former_zones(expr, scope.schema);
         }

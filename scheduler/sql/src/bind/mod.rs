@@ -164,7 +164,11 @@ pub(crate) async fn plan(session: &SessionState, mut statement: Statement, is_fo
             Err(error) => drop(binder.refused.insert(name, error.into())),
         }
     }
-    let plan = binder.statement(statement, is_for_client).await?;
+    let mut plan = binder.statement(statement, is_for_client).await?;
+    if binder.dialect.is_former() {
+        let views = binder.tables.values().filter_map(|table| Some(table.get_logical_plan()?.into_owned()));
+        plan = crate::logical::intervals::former::in_keys(plan, &Vec::from_iter(views))?;
+    }
     binder.check_denied(&plan).map(|()| plan)
 }
 

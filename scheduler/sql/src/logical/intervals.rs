@@ -5,6 +5,7 @@
 //!
 //! This precedes decorrelation and the optimizer, whose own joins and groups must tell a month from 30 days.
 mod calls;
+pub(crate) mod former;
 mod groups;
 
 use std::{mem::take, sync::Arc};
@@ -20,8 +21,10 @@ use datafusion::{
     logical_expr::{Aggregate, Distinct, Expr, LogicalPlan, utils::merge_schema},
 };
 
-use self::calls::{interval_type, measure_as};
-use crate::dialect::numbers::type_of;
+use self::{
+    calls::{interval_type, measure_as},
+    former::type_of,
+};
 
 /// The plan with lengths in place of such intervals. Output names stay.
 ///

@@ -81,8 +81,11 @@ fn rows_and_definitions_are_kept_and_take_writes() {
     with_fixture(|fixture| {
         fixture.up()?;
         rows_are_kept(fixture)?;
+        super::stored_sql::only_the_same_values_are_stored(fixture)?;
         finalize(fixture)?;
         rows_are_kept(fixture)?;
+        super::stored_sql::printed_definitions_give_the_same_rows(fixture)?;
+        super::stored_sql::new_definitions_have_the_new_values(fixture)?;
         writes_follow_the_stored_definitions(fixture)?;
         foreign_keys_wait_for_their_owner(fixture)?;
         a_dataset_that_was_written_to_waits_for_its_owner(fixture)

@@ -17,8 +17,7 @@ use datafusion::{
     },
 };
 
-use super::{measure_keys, not_by_length};
-use crate::dialect::numbers::type_of;
+use super::{former::type_of, measure_keys, not_by_length};
 
 /// Makes the topmost operator go by length. Returns whether it changed.
 pub(super) fn measure(expr: &mut Expr, schema: &DFSchema) -> Result<bool> {

@@ -19,8 +19,7 @@ use datafusion::{
     },
 };
 
-use super::{calls::picks_by_order, measure_keys, not_by_length};
-use crate::dialect::numbers::type_of;
+use super::{calls::picks_by_order, former::type_of, measure_keys, not_by_length};
 
 /// A plan with the aggregate's columns, unless the aggregate is right as it is.
 pub(super) fn by_length(old: &Aggregate) -> Result<Option<LogicalPlan>> {

@@ -1,0 +1,115 @@
+//! Intervals in SQL that 0.3.0 stored. They go by length only in comparisons and `ORDER BY`, and in PostgreSQL's dialect also
+//! in `min`, `max` and the orders and partitions of calls. The binder marks all others, so that they are not measured.
+use std::{mem::take, sync::Arc};
+
+use ancho_core::{dialect::SqlDialect, expressions::compares, tree::PlanTree};
+use ancho_semantics::exact::interval_length::{BY_FIELDS, by_fields, has_intervals};
+use datafusion::{
+    arrow::datatypes::DataType,
+    common::{
+        DFSchema,
+        tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
+    },
+    error::Result,
+    logical_expr::{Aggregate, Distinct, Expr, LogicalPlan, WindowFrameBound, WindowFrameUnits},
+};
+
+use super::returns_intervals;
+use crate::dialect::numbers;
+
+/// The type of a value, unless it is marked.
+pub(super) fn type_of(value: &Expr, schema: &DFSchema) -> DataType {
+    match value {
+        Expr::Alias(alias) => type_of(&alias.expr, schema),
+        Expr::ScalarFunction(call) if call.name() == BY_FIELDS => DataType::Null,
+        other => numbers::type_of(other, schema),
+    }
+}
+
+/// Marks the values that have intervals; if `only_nested`, those that have them in a list or struct.
+fn mark<'v>(values: impl IntoIterator<Item = &'v mut Expr>, only_nested: bool, schema: &DFSchema) {
+    for value in values {
+        let own = type_of(value, schema);
+        if has_intervals(&own) && (own.is_nested() || !only_nested) {
+            *value = by_fields().call(vec![take(value)]);
+        }
+    }
+}
+
+/// Marks the operands of a node that was just bound in a former dialect.
+pub(crate) fn in_operands(expr: &mut Expr, dialect: SqlDialect, schema: &DFSchema) {
+    let is_postgresql = dialect.is_postgresql();
+    let is_measured = |function: &str| is_postgresql && matches!(function, "min" | "max");
+    match expr {
+        Expr::Alias(alias) => in_operands(&mut alias.expr, dialect, schema),
+        Expr::BinaryExpr(pair) if compares(pair.op) => mark([&mut *pair.left, &mut *pair.right], true, schema),
+        Expr::Between(range) => mark([&mut *range.expr, &mut *range.low, &mut *range.high], true, schema),
+        Expr::InList(list) => mark(list.list.iter_mut().chain([&mut *list.expr]), true, schema),
+        Expr::Case(case) => {
+            let whens = case.when_then_expr.iter_mut().map(|(when, _)| &mut **when);
+            mark(whens.chain(case.expr.as_deref_mut()), false, schema);
+        }
+        Expr::ScalarFunction(call) if call.name().starts_with("array_") || call.name() == "list_distinct" => {
+            mark(&mut call.args, false, schema);
+        }
+        // The arguments of `grouping` must stay the keys, and a plain sum compares nothing.
+        Expr::AggregateFunction(call) if call.func.name() != "grouping" => {
+            let (name, params) = (call.func.name(), &mut call.params);
+            let has_keys = !params.distinct && !call.func.supports_within_group_clause();
+            if !has_keys || !matches!(name, "avg" | "count" | "sum") {
+                mark(&mut params.args, is_measured(name), schema);
+            }
+            mark(params.order_by.iter_mut().map(|key| &mut key.expr), is_postgresql && has_keys, schema);
+        }
+        Expr::WindowFunction(call) => {
+            let (is_measured, params) = (is_measured(call.fun.name()), &mut call.params);
+            let is_offset = |bound: &WindowFrameBound| !bound.is_unbounded() && *bound != WindowFrameBound::CurrentRow;
+            let frame = &params.window_frame;
+            let has_offset = frame.units == WindowFrameUnits::Range
+                && (is_offset(&frame.start_bound) || is_offset(&frame.end_bound));
+            mark(&mut params.args, is_measured, schema);
+            mark(&mut params.partition_by, is_postgresql, schema);
+            mark(params.order_by.iter_mut().map(|key| &mut key.expr), is_postgresql && !has_offset, schema);
+        }
+        _ => {}
+    }
+}
+
+/// Marks the keys in a query that was just bound in a former dialect. The `views` that it reads have their own.
+pub(crate) fn in_keys(plan: LogicalPlan, views: &[LogicalPlan]) -> Result<LogicalPlan> {
+    plan.transform_plans_down(|mut node| {
+        if views.contains(&node) {
+            return Ok(Transformed::new(node, false, TreeNodeRecursion::Jump));
+        }
+        match &mut node {
+            LogicalPlan::Distinct(Distinct::All(rows)) if returns_intervals(rows) => {
+                let mut keys = Vec::from_iter(rows.schema().columns().into_iter().map(Expr::Column));
+                keys.iter_mut().for_each(|key| mark_group(key, rows.schema()));
+                node = LogicalPlan::Aggregate(Aggregate::try_new(Arc::clone(rows), keys, Vec::new())?);
+            }
+            LogicalPlan::Distinct(Distinct::On(rows)) => {
+                let order = rows.sort_expr.iter_mut().flatten().map(|key| &mut key.expr);
+                mark(rows.on_expr.iter_mut().chain(order), false, rows.input.schema());
+            }
+            LogicalPlan::Aggregate(groups) => {
+                groups.group_expr.iter_mut().for_each(|key| mark_group(key, groups.input.schema()));
+            }
+            LogicalPlan::Sort(sort) => mark(sort.expr.iter_mut().map(|key| &mut key.expr), true, sort.input.schema()),
+            LogicalPlan::Join(join) => {
+                mark(join.on.iter_mut().map(|(key, _)| key), false, join.left.schema());
+                mark(join.on.iter_mut().map(|(_, key)| key), false, join.right.schema());
+            }
+            _ => {}
+        }
+        Ok(Transformed::yes(node))
+    })
+    .data()
+}
+
+/// The key keeps its name.
+fn mark_group(key: &mut Expr, schema: &DFSchema) {
+    if !matches!(key, Expr::GroupingSet(_)) && has_intervals(&type_of(key, schema)) {
+        let (table, name) = key.qualified_name();
+        *key = by_fields().call(vec![take(key).unalias()]).alias_qualified(table, name);
+    }
+}
