@@ -109,6 +109,11 @@ impl Default for RequestId {
 }
 
 impl RequestId {
+    /// Whether the client chose it, and so may send it again.
+    pub(crate) fn is_chosen(&self) -> bool {
+        self.chosen
+    }
+
     /// The id that a client chose, or a new one.
     ///
     /// # Errors

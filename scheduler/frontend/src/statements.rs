@@ -432,7 +432,7 @@ impl Statements {
     /// That of the first statement that fails; as [`commit`](Self::commit). Nothing was applied then, unless nobody
     /// knows.
     pub async fn run_script(&self, script: &Script, request: RequestId) -> Result<ScriptResult> {
-        let (open, result) = self.run_statements(script).await?;
+        let (open, result) = self.run_statements(script, &request).await?;
         self.end_script(script, open, request).await?;
         Ok(result)
     }
@@ -447,7 +447,7 @@ impl Statements {
         limit: Option<usize>,
     ) -> BoxFuture<'a, Result<(i64, Option<RecordBatch>)>> {
         Box::pin(async move {
-            let (open, result) = self.run_statements(script).await?;
+            let (open, result) = self.run_statements(script, &request).await?;
             let outcome = match (result, limit) {
                 (ScriptResult::Changed(changed), _) => (changed, None),
                 (ScriptResult::Rows(_), None) => (0, None),
@@ -487,13 +487,22 @@ impl Statements {
     }
 
     /// Begins the transaction of a script and runs its statements.
-    async fn run_statements(&self, script: &Script) -> Result<(OpenScript, ScriptResult)> {
+    async fn run_statements(&self, script: &Script, request: &RequestId) -> Result<(OpenScript, ScriptResult)> {
         let id = self.service.begin(&self.context).await?;
         let open = OpenScript { statements: self.clone(), transaction: id.clone() };
         let error = match self.run_each(script, &id).await {
             Ok(result) => return Ok((open, result)),
             Err(error) => error,
         };
+        // A repeated request meets the keys of its first run. Only for such a request does a commit succeed after a rollback.
+        if script.commits
+            && request.is_chosen()
+            && error.has_condition(Condition::DuplicateKey)
+            && self.roll_back(id.clone()).await.is_ok()
+            && self.commit(id, request.clone()).await.is_ok()
+        {
+            return Ok((open, ScriptResult::Changed(0)));
+        }
         Err(self.abort_script(open, error).await)
     }
 

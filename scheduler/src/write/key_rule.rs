@@ -42,7 +42,7 @@ pub(crate) fn lost_key(error: Error, table: &str) -> Error {
     if error.kind != ErrorKind::Conflict || !error.is_key_taken() {
         return error;
     }
-    let text = format!("table {table}: a concurrent write added a row with the same key; nothing was changed");
+    let text = format!("table {table}: another row has the key of a new one; nothing was changed");
     Error::invalid(text).with(Condition::DuplicateKey).with_taken_key()
 }
 

@@ -586,7 +586,16 @@ impl Writer {
             }
             self.commit(target, &sent, parts, (&commit, keys.as_ref()), &mut staged, caller).await
         };
-        let rows = ancho_core::trace::Span::child("commit").run(Box::pin(committing)).await?;
+        let rows = match ancho_core::trace::Span::child("commit").run(Box::pin(committing)).await {
+            // A concurrent run of the same request may have added the key.
+            Err(error) if error.is_key_taken() && commit.group.is_empty() && caller.may_repeat() => {
+                let state = self.node.linearizable().await?;
+                let written = state.written.repeated(caller.request(), caller.statement())?.ok_or(error)?;
+                self.node.confirm_repeated(written).await?;
+                written.rows
+            }
+            committed => committed?,
+        };
         if commit.group.is_empty() && caller.may_repeat() && caller.returned().is_some() {
             self.check_first(target, caller, rows).await?;
         }

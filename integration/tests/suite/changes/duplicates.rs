@@ -83,6 +83,18 @@ async fn one_of_concurrent_writes_wins(client: &Client) -> Result<()> {
     let states = Vec::from_iter(outcomes.iter().filter_map(|own| Some(own.as_ref().err()?.error.sqlstate())));
     ensure!(states == ["23505"; 3], "{outcomes:?}");
 
+    // A repeated request is no duplicate, also if it overlaps the first.
+    for (id, sql) in [
+        ("statement", "INSERT INTO t SELECT value, 0 FROM range(300, 302)"),
+        ("script", "BEGIN; INSERT INTO t VALUES (400, 0); COMMIT"),
+    ] {
+        let named = client.clone().with_header("x-ancho-request-id", id)?;
+        futures::try_join!(named.update(sql), named.update(sql), named.update(sql))?;
+        named.update(sql).await?;
+        let other = client.clone().with_header("x-ancho-request-id", &format!("other-{id}"))?;
+        ensure!(other.update(sql).await.is_err_and(|failure| failure.error.sqlstate() == "23505"), "{sql}");
+    }
+
     // Another run helps a transaction that has looked for the key, or replaces it.
     let mut late = Vec::new();
     for (sql, state) in [
@@ -102,7 +114,7 @@ async fn one_of_concurrent_writes_wins(client: &Client) -> Result<()> {
     let steps = [
         ("SELECT count(*), count(DISTINCT v) FROM t WHERE k BETWEEN 100 AND 102", "3 1"),
         ("SELECT v FROM t WHERE k = 200", "0"),
-        ("DELETE FROM t WHERE k >= 100", "4"),
+        ("DELETE FROM t WHERE k >= 100", "7"),
     ];
     check(client, &steps).await
 }
