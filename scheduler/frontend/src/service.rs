@@ -10,6 +10,7 @@ use ancho_core::{
     sql_text::Text,
 };
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
+pub use arrow_flight::sql::UpdateDeleteRules;
 use bytes::Bytes;
 use datafusion::execution::SendableRecordBatchStream;
 use futures::future::BoxFuture;
@@ -75,6 +76,19 @@ pub struct TableInfo {
     pub columns: SchemaRef,
     /// Columns of the primary key in key order; empty if there is none.
     pub primary_key: Vec<String>,
+    pub foreign_keys: Vec<ForeignKeyInfo>,
+}
+
+/// A foreign key of a table.
+#[derive(Debug, Clone)]
+pub struct ForeignKeyInfo {
+    pub name: String,
+    /// The schema and the name of the referenced table, which is in the same catalog.
+    pub parent: (String, String),
+    /// Each column, and the one that it references.
+    pub columns: Vec<(String, String)>,
+    pub on_update: UpdateDeleteRules,
+    pub on_delete: UpdateDeleteRules,
 }
 
 /// Everything clients may list.

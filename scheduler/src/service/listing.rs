@@ -1,9 +1,9 @@
 //! The schemas and tables that clients can list.
 use std::sync::Arc;
 
-use ancho_control::state::{Access, Comments, TableName};
+use ancho_control::state::{Access, ClusterState, Comments, KeyAction, Table, TableName};
 use ancho_core::error::Result;
-use ancho_frontend::service::{CatalogListing, TableInfo, TableType};
+use ancho_frontend::service::{CatalogListing, ForeignKeyInfo, TableInfo, TableType, UpdateDeleteRules};
 use ancho_planner::catalog::{
     CATALOG, INFORMATION_SCHEMA, SYSTEM_SCHEMA,
     guard::{is_listed, is_schema_listed},
@@ -24,12 +24,14 @@ impl StatementContext {
             table_type: TableType::View,
             columns,
             primary_key: Vec::new(),
+            foreign_keys: Vec::new(),
         };
         let mut tables = Vec::new();
         for table in state.listed().filter(|t| state.has_schema(&t.name.schema) && scope.sees(&t.name.schema)) {
             let columns = with_remarks(&ancho_core::alter::visible(&table.schema.0), state.comments(table));
             let listed = view(&table.name.schema, &table.name.table, columns);
-            tables.push(TableInfo { table_type: TableType::Table, primary_key: table.primary_key.clone(), ..listed });
+            let (primary_key, foreign_keys) = (table.primary_key.clone(), foreign_keys(&state, table, &access));
+            tables.push(TableInfo { table_type: TableType::Table, primary_key, foreign_keys, ..listed });
         }
         for own in state.views().filter(|own| scope.sees(&own.name.schema)) {
             tables.push(view(&own.name.schema, &own.name.table, with_remarks(&own.columns.0, Some(&own.comments))));
@@ -52,6 +54,29 @@ impl StatementContext {
             .chain([SYSTEM_SCHEMA, INFORMATION_SCHEMA]);
         Ok(CatalogListing { schemas: schemas.map(|s| (CATALOG.into(), s.into())).collect(), tables })
     }
+}
+
+/// The foreign keys of a table whose columns the user sees on both sides.
+fn foreign_keys(state: &ClusterState, table: &Table, access: &Access) -> Vec<ForeignKeyInfo> {
+    let sees = |table: &Table, columns: &[String]| columns.iter().all(|column| access.sees_column(&table.name, column));
+    let rule = |action: KeyAction| match action {
+        KeyAction::NoAction => UpdateDeleteRules::NoAction,
+        KeyAction::Restrict => UpdateDeleteRules::Restrict,
+        KeyAction::Cascade => UpdateDeleteRules::Cascade,
+        KeyAction::SetNull => UpdateDeleteRules::SetNull,
+        KeyAction::SetDefault => UpdateDeleteRules::SetDefault,
+    };
+    let seen = state
+        .foreign_keys(table.id)
+        .filter(|(_, key, parent)| sees(table, &key.columns) && sees(parent, &key.referenced));
+    let listed = seen.map(|(name, key, parent)| ForeignKeyInfo {
+        name: name.clone(),
+        parent: (parent.name.schema.clone(), parent.name.table.clone()),
+        columns: key.columns.iter().cloned().zip(key.referenced.iter().cloned()).collect(),
+        on_update: rule(key.on_update()),
+        on_delete: rule(key.on_delete()),
+    });
+    listed.collect()
 }
 
 /// Leaves out the columns on which the user has no privilege, and a key that has one.

@@ -3,7 +3,9 @@ use std::sync::Arc;
 
 use ancho_integration::{Client, client::first_column, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Result, ensure};
-use arrow::array::{ArrayRef, Int32Array, RecordBatch};
+use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch};
+use arrow_flight::sql::{CommandGetImportedKeys, client::FlightSqlServiceClient};
+use tonic::transport::Channel;
 
 use super::constraints::check;
 
@@ -100,6 +102,15 @@ async fn of_two_writers_one_fails(one: &Client, other: &Client) -> Result<()> {
     Ok(())
 }
 
+async fn flight_sql_lists_the_key(client: &Client) -> Result<()> {
+    let mut flight = FlightSqlServiceClient::new(Channel::from_shared(client.url().to_owned())?.connect().await?);
+    let info = flight.get_imported_keys(CommandGetImportedKeys { table: "c".into(), ..Default::default() }).await?;
+    let keys = client.fetch(&info.endpoint[0]).await?;
+    let names = [2, 3, 6, 7, 9].map(|column| keys[0].column(column).as_string::<i32>().value(0));
+    ensure!(keys[0].num_rows() == 1 && names == ["p", "id", "c", "p", "link"], "{keys:?}");
+    Ok(())
+}
+
 #[test]
 fn every_way_to_write_is_checked() {
     run(async {
@@ -108,6 +119,7 @@ fn every_way_to_write_is_checked() {
         let client = cluster.client()?;
         check(&client, &[TABLES, STATEMENTS, PRIVILEGES].concat()).await?;
         loads_are_checked(&client).await?;
+        flight_sql_lists_the_key(&client).await?;
         of_two_writers_one_fails(&client, &cluster.client()?).await?;
         let shown = first_column(&client.query("SHOW CREATE TABLE c").await?)?.concat();
         ensure!(shown.contains("REFERENCES p (id)") && !shown.contains("ENFORCED"), "{shown}");

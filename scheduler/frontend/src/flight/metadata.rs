@@ -3,7 +3,7 @@ use std::{sync::Arc, time::Duration};
 
 use ancho_core::error::{Error, Result};
 use arrow::{
-    array::{ArrayRef, Int32Array, RecordBatch, StringArray},
+    array::{ArrayRef, Int32Array, RecordBatch, StringArray, UInt8Array},
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use arrow_flight::{
@@ -38,10 +38,20 @@ pub fn metadata_batch(
         Command::CommandGetSqlInfo(command) => sql_info(command.clone(), transaction_idle, is_java)?,
         Command::CommandGetXdbcTypeInfo(command) => type_info(*command)?,
         Command::CommandGetPrimaryKeys(command) => primary_keys(command, &service.catalog(context)?)?,
-        // Tables have no foreign keys, so there is nothing to list, in the schema that the protocol fixes.
-        Command::CommandGetImportedKeys(_)
-        | Command::CommandGetExportedKeys(_)
-        | Command::CommandGetCrossReference(_) => RecordBatch::new_empty(foreign_keys_schema()),
+        Command::CommandGetImportedKeys(of) => {
+            foreign_keys(None, Some((&of.catalog, &of.db_schema, &of.table)), &service.catalog(context)?)?
+        }
+        Command::CommandGetExportedKeys(of) => {
+            foreign_keys(Some((&of.catalog, &of.db_schema, &of.table)), None, &service.catalog(context)?)?
+        }
+        Command::CommandGetCrossReference(of) => {
+            let parent = (&of.pk_catalog, &of.pk_db_schema, &of.pk_table);
+            foreign_keys(
+                Some(parent),
+                Some((&of.fk_catalog, &of.fk_db_schema, &of.fk_table)),
+                &service.catalog(context)?,
+            )?
+        }
         _ => return Ok(None),
     };
     Ok(Some(batch))
@@ -130,6 +140,42 @@ fn primary_keys(command: &CommandGetPrimaryKeys, listing: &CatalogListing) -> Re
             Arc::new(Int32Array::from_iter_values(columns.iter().map(|(_, _, position)| *position))),
         ],
     )
+}
+
+/// A table as a command names it: catalog, schema and name.
+type Named<'a> = (&'a Option<String>, &'a Option<String>, &'a String);
+
+/// A row for each column of the keys between these tables, in the order of the table that the command does not name.
+fn foreign_keys(parent: Option<Named<'_>>, child: Option<Named<'_>>, listing: &CatalogListing) -> Result<RecordBatch> {
+    let is = |wanted: Option<Named<'_>>, [catalog, schema, table]: [&String; 3]| {
+        wanted.is_none_or(|(in_catalog, in_schema, name)| {
+            name == table
+                && in_catalog.as_ref().is_none_or(|own| own == catalog)
+                && in_schema.as_ref().is_none_or(|own| own == schema)
+        })
+    };
+    let mut rows = Vec::new();
+    for table in listing.tables.iter().filter(|table| is(child, [&table.catalog, &table.schema, &table.name])) {
+        for key in table.foreign_keys.iter().filter(|key| is(parent, [&table.catalog, &key.parent.0, &key.parent.1])) {
+            for (position, (column, referenced)) in (1..).zip(&key.columns) {
+                let TableInfo { catalog, schema, name, .. } = table;
+                rows.push((
+                    [catalog, &key.parent.0, &key.parent.1, referenced, catalog, schema, name, column],
+                    position,
+                    key,
+                ));
+            }
+        }
+    }
+    rows.sort_by_key(|&(names, position, key)| (names[1], names[2], names[5], names[6], &key.name, position));
+    let name = |at: usize| Arc::new(StringArray::from_iter_values(rows.iter().map(|row| row.0[at]))) as ArrayRef;
+    let mut columns: Vec<ArrayRef> = (0..8).map(name).collect();
+    columns.push(Arc::new(Int32Array::from_iter_values(rows.iter().map(|row| row.1))));
+    columns.push(Arc::new(StringArray::from_iter_values(rows.iter().map(|row| &row.2.name))));
+    columns.push(Arc::new(StringArray::new_null(rows.len())));
+    columns.push(Arc::new(UInt8Array::from_iter_values(rows.iter().map(|row| row.2.on_update as u8))));
+    columns.push(Arc::new(UInt8Array::from_iter_values(rows.iter().map(|row| row.2.on_delete as u8))));
+    batch(foreign_keys_schema(), columns)
 }
 
 fn foreign_keys_schema() -> SchemaRef {

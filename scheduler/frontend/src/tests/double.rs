@@ -252,6 +252,7 @@ impl Service for Double {
         for name in schema.table_names() {
             let table = futures::executor::block_on(schema.table(&name)).unwrap().unwrap();
             listing.tables.push(TableInfo {
+                foreign_keys: Vec::new(),
                 catalog: "datafusion".into(),
                 schema: "public".into(),
                 table_type: if name == "v" { TableType::View } else { TableType::Table },
