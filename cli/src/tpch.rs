@@ -70,11 +70,13 @@ pub async fn load(url: &str, data: &GeneratedData, buckets: u32) -> anyhow::Resu
 }
 
 /// As [`load`] for the tables of any benchmark, which may also write to them.
+#[cfg(not(feature = "no-bench"))]
 pub(crate) async fn load_through(connection: &mut Connection, data: &Dataset, buckets: u32) -> anyhow::Result<()> {
     load_spec(connection, data, &writable(&data.yaml(buckets))).await
 }
 
 /// A benchmark's spec, with datasets that take writes.
+#[cfg(not(feature = "no-bench"))]
 pub(crate) fn writable(yaml: &str) -> String {
     yaml.replace("refresh_mode: full", "refresh_mode: full\n      write_mode: acceleration")
 }
