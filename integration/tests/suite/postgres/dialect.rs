@@ -87,19 +87,21 @@ fn plans_and_stored_definitions_keep_their_dialect() {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().start().await?;
         let (flight, port) = (Flight::new(&cluster.flight_url())?, connect(&cluster.postgres_url()).await?);
-        // Each dialect defines a table and a view, and both write and read them.
+        // Each dialect defines a table and a view, and both write and read them. They round a tie of doubles differently.
         for dialect in ["postgresql", "ancho"] {
             flight.update(&format!("SET dialect = '{dialect}'")).await?;
-            let columns =
-                "n DECIMAL(4,1), d INT DEFAULT 2.7::int, g INT GENERATED ALWAYS AS (n) STORED, CHECK (n::int <> 9)";
+            let columns = "n DECIMAL(4,1), d INT DEFAULT 5 - round(2.5::float8), \
+                g INT GENERATED ALWAYS AS (round(n::float8 + 1)) STORED, CHECK (round(n::float8) <> 9)";
             flight.update(&format!("CREATE TABLE {dialect}_t ({columns})")).await?;
-            let query = format!("SELECT (2 ^ 3)::int AS int4, n::int AS n, d, g FROM {dialect}_t");
+            let query = format!(
+                "SELECT round(8.5::float8)::int AS int4, round(n::float8 + 1)::int AS n, d, g FROM {dialect}_t"
+            );
             flight.update(&format!("CREATE VIEW {dialect}_t_view AS {query}")).await?;
         }
         for sql in include_str!("../../../fixtures/dialect/definitions.sql").lines() {
             flight.update(sql).await?;
         }
-        for (table, row, refused) in [("ancho_t", "1121", 9.5), ("postgresql_t", "8232", 8.5), ("stored", "8232", 8.5)]
+        for (table, row, refused) in [("ancho_t", "9323", 8.5), ("postgresql_t", "8232", 9.4), ("stored", "8232", 8.5)]
         {
             for insert in ["(n) VALUES (1.5)", "(n, d) VALUES (1.5, DEFAULT)"] {
                 flight.update(&format!("INSERT INTO {table} {insert}")).await?;
@@ -110,10 +112,10 @@ fn plans_and_stored_definitions_keep_their_dialect() {
             assert_eq!(sqlstate(&port, &format!("INSERT INTO {table} (n) VALUES ({refused})")).await, "23514");
         }
         port.batch_execute("CREATE TABLE copied (LIKE ancho_t INCLUDING ALL)").await?;
-        assert_eq!(rows(&port, "INSERT INTO copied (n) VALUES (8.5) RETURNING d, g").await?, ["2|8"]);
+        assert_eq!(rows(&port, "INSERT INTO copied (n) VALUES (7.5) RETURNING d, g").await?, ["2|9"]);
         // One text, as a template and as a cached plan.
-        for sql in ["SELECT 1.5::int", "SELECT DISTINCT n::int FROM ancho_t"] {
-            for (dialect, expected) in [("ancho", "1"), ("postgresql", "2"), ("ancho", "1")] {
+        for sql in ["SELECT round(2.5::float8)::int", "SELECT DISTINCT round(n::float8 + 1)::int FROM ancho_t"] {
+            for (dialect, expected) in [("ancho", "3"), ("postgresql", "2"), ("ancho", "3")] {
                 flight.update(&format!("SET dialect = '{dialect}'")).await?;
                 assert_eq!(value(&flight, sql).await?, expected, "{dialect}: {sql}");
             }
