@@ -15,7 +15,7 @@ use ancho_exec::plan::{change_scan::WEIGHT, changes::WriteForm};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{changes::TableChanges, drafts},
-    refusal::PlanResult,
+    refusal::{PlanError, PlanResult},
 };
 use arrow::{
     array::{ArrayRef, RecordBatch},
@@ -40,14 +40,14 @@ use crate::retry::until_served;
 /// Most distinct values that the scheduler fetches, to narrow the scan of the other table.
 const MAX_FETCHED: usize = 1 << 20;
 
-/// The values that a check looks up.
+/// What a check follows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Checked {
-    /// Those that the transaction has added to the child.
+    /// A write that adds rows to the child.
     Added,
-    /// Those that it has removed from the parent.
+    /// One that removes rows from the parent.
     Removed,
-    /// All of the child.
+    /// DDL, so that all rows of the child are checked.
     Stored,
     /// The same, for a key that concurrent writers enforce already. The commit does not depend on their rows.
     StoredBefore,
@@ -106,52 +106,53 @@ impl Writer {
                     attempt = attempt.with_extension(Arc::clone(transaction.premises()));
                 }
                 let found = find_violation(&attempt, &state, transaction, link, check.checked).boxed().await?;
-                let outcome: PlanResult<()> = match found {
-                    Some((checked, value)) => {
-                        Err(violation(link, checked, Some(&value).filter(|_| shows_values)).into())
-                    }
-                    None => Ok(()),
-                };
-                outcome
+                let Some(value) = found else { return Ok(()) };
+                Err::<(), PlanError>(violation(link, check.checked, shows_values.then_some(&value)).into())
             };
             checking.boxed()
         }))
     }
 }
 
-/// A value that violates a key, and where it is from.
+/// A value that violates a key.
 async fn find_violation(
     attempt: &Attempt,
     state: &ClusterState,
     transaction: &Transaction,
     link: Link<'_>,
     checked: Checked,
-) -> PlanResult<Option<(Checked, RecordBatch)>> {
+) -> PlanResult<Option<RecordBatch>> {
     let (child, parent) = ((link.child, &link.key.columns[..]), (link.parent, &link.key.referenced[..]));
-    let changed = if checked == Checked::Removed { parent } else { child };
+    let (added, deleted) = (transaction.staged_rows(link.child.id).0, transaction.staged_rows(link.parent.id).1);
+    // Both sides, whichever was written: a row that is added and deleted again is no change of its own table.
+    let sides = [
+        (added, child, ident(WEIGHT).gt(lit(0_i64)).and(needs_parent(link)), parent, JoinType::LeftAnti),
+        (deleted, parent, ident(WEIGHT).lt(lit(0_i64)), child, JoinType::LeftSemi),
+    ];
     // Owners do not compare rows in columns that are not committed.
-    let is_altered = state.draft(changed.0.id).is_some_and(|draft| !draft.keeps_columns());
-    if is_altered || matches!(checked, Checked::Stored | Checked::StoredBefore) {
-        let values = keys_of(scan(link.child, drafts::provider(state, link.child)?)?, child.1)?;
+    let is_altered = |table: &Table| state.draft(table.id).is_some_and(|draft| !draft.keeps_columns());
+    if matches!(checked, Checked::Stored | Checked::StoredBefore)
+        || sides.iter().any(|(rows, (table, _), ..)| *rows > 0 && is_altered(table))
+    {
+        let values = scan(link.child, drafts::provider(state, link.child)?)?.project(aliased(child.1, key_name))?;
         let values = values.filter(needs_parent(link))?.build()?;
-        let found = first_joined(attempt, state, (values, lit(true)), parent, JoinType::LeftAnti).await?;
-        return Ok(found.map(|value| (Checked::Added, value)));
+        return first_joined(attempt, state, (values, lit(true)), parent, JoinType::LeftAnti).await;
     }
-    let (added, deleted) = transaction.staged_rows(changed.0.id);
-    let changes = TableChanges::staged(attempt.session(), changed.0, added + deleted)?;
-    let Some(changes) = changes.filter(|_| added > 0 || checked == Checked::Removed) else { return Ok(None) };
-    let (balance, other, join) = match checked {
-        Checked::Removed => (ident(WEIGHT).lt(lit(0_i64)), child, JoinType::LeftSemi),
-        _ => (ident(WEIGHT).gt(lit(0_i64)).and(needs_parent(link)), parent, JoinType::LeftAnti),
-    };
-    let values = net_values(attempt, &changes, changed, balance)?;
-    let fetched = attempt.collect(values.clone().limit(0, Some(MAX_FETCHED + 1))?.build()?).await?;
-    let found = match concatenated(&fetched)? {
-        None => None,
-        Some(all) if all.num_rows() <= MAX_FETCHED => first_of(attempt, state, all, other, join).await?,
-        Some(_) => first_joined(attempt, state, (values.build()?, lit(true)), other, join).await?,
-    };
-    Ok(found.map(|value| (checked, value)))
+    for (rows, changed, condition, other, join) in sides {
+        let changes = if rows > 0 { TableChanges::staged(attempt.session(), changed.0, rows)? } else { None };
+        let Some(changes) = changes else { continue };
+        let values = net_values(attempt, &changes, changed, condition)?;
+        let fetched = attempt.collect(values.clone().limit(0, Some(MAX_FETCHED + 1))?.build()?).await?;
+        let found = match concatenated(&fetched)? {
+            None => None,
+            Some(all) if all.num_rows() <= MAX_FETCHED => first_of(attempt, state, all, other, join).await?,
+            Some(_) => first_joined(attempt, state, (values.build()?, lit(true)), other, join).await?,
+        };
+        if found.is_some() {
+            return Ok(found);
+        }
+    }
+    Ok(None)
 }
 
 /// The distinct values of some columns whose weight over all partitions passes a condition.
@@ -185,10 +186,6 @@ pub(crate) fn key_name(position: usize) -> String {
 /// These columns under names that depend on their positions.
 pub(crate) fn aliased(columns: &[String], name: fn(usize) -> String) -> impl Iterator<Item = Expr> {
     columns.iter().enumerate().map(move |(n, column)| ident(column).alias(name(n)))
-}
-
-fn keys_of(rows: LogicalPlanBuilder, columns: &[String]) -> Result<LogicalPlanBuilder> {
-    Ok(rows.project(aliased(columns, key_name))?)
 }
 
 /// The conditions under which these columns have the values of a key.

@@ -103,7 +103,8 @@ async fn of_two_writers_one_fails(one: &Client, other: &Client) -> Result<()> {
 }
 
 async fn flight_sql_lists_the_key(client: &Client) -> Result<()> {
-    let mut flight = FlightSqlServiceClient::new(Channel::from_shared(client.url().to_owned())?.connect().await?);
+    let mut flight =
+        FlightSqlServiceClient::new(Channel::from_shared(client.url().replace("grpc://", "http://"))?.connect_lazy());
     let info = flight.get_imported_keys(CommandGetImportedKeys { table: "c".into(), ..Default::default() }).await?;
     let keys = client.fetch(&info.endpoint[0]).await?;
     let names = [2, 3, 6, 7, 9].map(|column| keys[0].column(column).as_string::<i32>().value(0));

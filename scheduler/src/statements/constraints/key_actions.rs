@@ -183,7 +183,7 @@ impl StatementContext {
                         let child = (link.child, &link.key.columns[..]);
                         let finding = first_of(attempt, &state, lost.values.clone(), child, JoinType::LeftSemi);
                         let Some(value) = caller.unless_gone(finding.boxed()).await? else { return Ok(()) };
-                        let value = Some(&value).filter(|_| self.reads_both(&state, link));
+                        let value = self.reads_both(&state, link).then_some(&value);
                         return Err(violation(link, Checked::Removed, value).into());
                     }
                     let (changes, form) = changes_of(attempt, &state, link, action, lost).boxed().await?;
