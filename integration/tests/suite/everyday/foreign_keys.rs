@@ -26,6 +26,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("RESTORE TABLE c TO VERSION 1", "!23503 (p) = (1)"),
     ("RESTORE TABLE p TO VERSION 1", "3"),
     ("CREATE OR REPLACE TABLE p (id INT PRIMARY KEY)", "!2BP01 link"),
+    ("ALTER TABLE p SET (pk_conflict_detection = 'none')", "!2BP01 link"),
     ("CREATE TABLE coded (code TEXT REFERENCES p (code)); INSERT INTO coded VALUES ('a')", "1"),
     ("ALTER TABLE p SET (on_conflict = 'replace')", "0"),
     ("INSERT INTO p VALUES (1, 'z')", "!23503 (code) = (a)"),

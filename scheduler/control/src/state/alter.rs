@@ -349,6 +349,12 @@ impl ClusterState {
                 table.name
             )));
         }
+        if let Some(link) =
+            self.links_to(id).find(|link| keeps_repeats(&params) && link.key.references(&table.primary_key))
+            && !keeps_repeats(&table.params)
+        {
+            return Err(link.depends_on("an enforced primary key", "drop the foreign key first"));
+        }
         self.change_write_mode(id, definition.as_deref())?;
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else {
             return Err(Error::internal(format!("table with id {id} vanished while it was altered")));
