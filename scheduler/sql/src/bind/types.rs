@@ -35,6 +35,9 @@ pub(super) enum Element {
     Json,
     Jsonb,
     Uuid,
+    /// In SQL that 0.3.0 stored, these elements of `ARRAY[…]` and `array_agg` are strings outside of their list.
+    FormerJson,
+    FormerJsonb,
 }
 
 /// The type of a value in SQL.
@@ -112,6 +115,7 @@ impl SqlType {
             Element::Json => Self::Json,
             Element::Jsonb => Self::Jsonb,
             Element::Uuid => Self::Uuid,
+            Element::FormerJson | Element::FormerJsonb => Self::Arrow,
         }
     }
 
@@ -121,11 +125,11 @@ impl SqlType {
     }
 
     fn is_json_list(self) -> bool {
-        matches!(self, Self::List(Element::Json | Element::Jsonb))
+        matches!(self, Self::List(of) if of != Element::Uuid)
     }
 
     pub(super) fn is_jsonb_list(self) -> bool {
-        matches!(self, Self::List(Element::Jsonb))
+        matches!(self, Self::List(Element::Jsonb | Element::FormerJsonb))
     }
 
     pub(super) fn mark(self, field: &Field) -> Field {
@@ -176,6 +180,8 @@ impl Binder<'_> {
     pub(super) fn type_of(&self, expr: &Expr, scope: &Scope<'_>) -> SqlType {
         let first = |values: &[Expr]| values.first().map_or(SqlType::Arrow, |value| self.type_of(value, scope));
         let list_of = |values: &[Expr]| match self.common_type(values.iter().collect(), scope) {
+            SqlType::Json if self.dialect.is_former() => SqlType::List(Element::FormerJson),
+            SqlType::Jsonb if self.dialect.is_former() => SqlType::List(Element::FormerJsonb),
             SqlType::Json => SqlType::List(Element::Json),
             SqlType::Jsonb => SqlType::List(Element::Jsonb),
             SqlType::Uuid => SqlType::UUIDS,
