@@ -28,7 +28,7 @@ has_rows() { eventually answers "SELECT count(*), sum(k) FROM t" "$1,$(($1 * ($1
 
 # The key makes a repeated insert harmless.
 add_row() {
-    eventually sql "INSERT INTO t VALUES ($1)" >/dev/null
+    eventually sql "INSERT OR REPLACE INTO t VALUES ($1)" >/dev/null
     has_rows "$1"
 }
 

@@ -107,7 +107,7 @@ fn old_rows_go_cold_and_an_outage_is_retryable() {
         let _turn = turns::shared().await?;
         let mut lake = Lake::start(cluster_of(1).partition_wait(Duration::from_secs(5))).await?;
         let client = lake.cluster.client(0)?;
-        client.update("CREATE TABLE t (k BIGINT PRIMARY KEY, s TEXT) PARTITION BY (bucket(2, k))").await?;
+        client.update("CREATE TABLE t (k BIGINT PRIMARY KEY, s TEXT) WITH (on_conflict = 'replace') PARTITION BY (bucket(2, k))").await?;
         insert(&client, 0, 10_000).await?;
         for (right, wrong, cause) in
             [(S3Server::KEY, "another-key", "not allowed"), ("LAKE_SECRET", "ANCHO_UNSET", "ANCHO_UNSET")]

@@ -78,7 +78,11 @@ mod full {
                  cayenne_datalake_warm_max_bytes = 1, cayenne_datalake_tiering_check_interval_ms = 100, \
                  cayenne_datalake_gc_interval_ms = 200, cayenne_tail_max_bytes = 0"
             );
-            script(&client, &format!("{CREATE} WITH ({options}); INSERT INTO t VALUES (1, 1); {FILL}")).await?;
+            script(
+                &client,
+                &format!("{CREATE} WITH ({options}, on_conflict = 'replace'); INSERT INTO t VALUES (1, 1); {FILL}"),
+            )
+            .await?;
             let is_cold = async |partitions: usize| {
                 let keys = server.keys("cold").await?;
                 let directories: std::collections::BTreeSet<_> = keys

@@ -51,7 +51,11 @@ fn no_statement_fails_and_the_rows_equal_a_model() {
         let cluster =
             ProcessBuilder::default().schedulers(3).executors(2).env(PAUSE, "copying:100,closing:50").start().await?;
         let (client, one, two) = (cluster.client(0)?, cluster.client(1)?, cluster.client(2)?);
-        script(&client, &format!("{CREATE} WITH (replicas = 2); CREATE TABLE bag (k BIGINT, v BIGINT)")).await?;
+        script(
+            &client,
+            &format!("{CREATE} WITH (replicas = 2, on_conflict = 'replace'); CREATE TABLE bag (k BIGINT, v BIGINT)"),
+        )
+        .await?;
         for (table, layouts) in
             [("t", ["bucket(4, k)", "bucket(3, k)", ""]), ("bag", ["v", "v, bucket(2, k)", "bucket(2, k)"])]
         {
