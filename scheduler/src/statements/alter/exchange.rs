@@ -8,7 +8,7 @@ use ancho_core::{
     sql_text::{Text, Verb, significant},
 };
 use ancho_planner::catalog::names::Names;
-use ancho_sql::parse::statement::{after_keywords, expect, table, takes, whole};
+use ancho_sql::parse::statement::{after_keywords, expect, simple, table, takes};
 use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser};
 use futures::FutureExt;
 
@@ -28,7 +28,7 @@ type Written = (ObjectName, ObjectName, bool);
 /// `None` for any other statement.
 pub(crate) fn parse(text: &Text, names: &Names<'_>) -> Result<Option<CatalogStatement>> {
     let written = match text.verb() {
-        Verb::Exchange => Some(whole(text, read_exchange)?),
+        Verb::Exchange => Some(simple(text, read_exchange)?),
         Verb::Alter if significant(text).any(|token| token.is("SWAP")) => after_keywords(text, read_swap)?,
         _ => None,
     };
