@@ -212,14 +212,16 @@ async fn a_sink_keeps_its_writes(client: &Client, with_source: &str) -> anyhow::
         (sink("", "v"), "failed"),
         (with_source.to_owned(), "failed"),
         (wider.clone(), "adjusted"),
-        (wider, "unchanged"),
         (sink("", "id"), "failed"),
+        (wider, "unchanged"),
     ] {
         let change = client.try_apply(&spec).await?.remove(0);
         ensure!(change.action == action, "{spec}: {change:?}");
     }
     let refreshed = client.action("ancho.refresh", r#"{"table": "t"}"#).await;
     ensure!(format!("{refreshed:?}").contains("nothing to refresh"), "{refreshed:?}");
+    let listed: Value = serde_json::from_slice(&client.action("ancho.datasets", "").await?)?;
+    ensure!(listed[0]["status"] == "Ready", "{listed}");
     ensure!(here(client, ROWS).await? == ["1:11", "3:30"]);
     changes(client, r#"UPDATE t SET doc = '{"a": 7}' WHERE id = 3"#, 1).await?;
     ensure!(here(client, "SELECT doc->>'a' FROM t WHERE id = 3").await? == ["7"]);

@@ -21,7 +21,7 @@ use crate::{
     datasets::{
         append,
         apply::{Applier, done},
-        decision::was_never_loaded,
+        decision::{is_disabled, was_never_loaded},
         note,
         origin::Origin,
         retention,
@@ -41,10 +41,14 @@ pub(crate) async fn refresh(engine: &StatementContext, name: &str) -> Result<Val
     let state = node.linearizable().await?;
     let spec = declared(&state, name)?;
     if !Policy::of(&spec).is_refreshed {
+        // That request is refused, which says nothing of the dataset's health.
+        let has_nothing_to_load = is_disabled(&spec) && state.table(&TableName::of_dataset(name)).is_some();
         drop(state);
         let spec = for_refresh(spec);
         let result = Box::pin(Applier::new(engine).dataset(&spec, true)).await;
-        note(node, name, result.as_ref().err()).await;
+        if !has_nothing_to_load {
+            note(node, name, result.as_ref().err()).await;
+        }
         return result;
     }
     let (claim, work) = Box::pin(attempt::begin_manual(engine, name, &state, spec.is_query())).await?;
