@@ -123,6 +123,11 @@ const COLLATIONS: Steps = &[
     ("SELECT max_by(s, k), count(DISTINCT s) FROM de WHERE s IN ('b', 'Z') AND s <> 'c'", Ok("Z,2")),
     (r#"UPDATE de SET plain = NULL WHERE s COLLATE "C" < 'a'"#, Ok("")),
     ("SELECT k FROM de WHERE plain IS NULL", Ok("2")),
+    (r#"SELECT min(q.s) FROM (SELECT s COLLATE "C" FROM de) q"#, Ok("Z")),
+    (
+        r#"BEGIN; ALTER TABLE de ADD z TEXT COLLATE "sv_SE"; UPDATE de SET z = s; DELETE FROM de WHERE z < 'c'; COMMIT"#,
+        UNORDERED,
+    ),
     (r#"ALTER TABLE de ALTER COLUMN s TYPE TEXT COLLATE "C""#, Ok("")),
     ("SELECT * FROM sorted", Ok("2")),
     ("SELECT max(s) FROM de", Ok("b")),

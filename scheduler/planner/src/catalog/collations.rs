@@ -32,6 +32,6 @@ pub(crate) fn check(plan: &LogicalPlan, session: &SessionState) -> Result<()> {
     }
     collations::check(plan, &|scan: &TableScan| {
         let Ok(provider) = source_as_provider(&scan.source) else { return Vec::new() };
-        provider.downcast_ref::<AnchoTable>().map(|stored| declared(stored.table())).unwrap_or_default()
+        provider.downcast_ref::<AnchoTable>().map(|stored| stored.collations.clone()).unwrap_or_default()
     })
 }

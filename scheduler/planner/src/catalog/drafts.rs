@@ -18,7 +18,7 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
-use super::table::AnchoTable;
+use super::{collations, table::AnchoTable};
 
 /// Which columns a provider has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,11 +49,20 @@ pub fn with_row_ids(state: &ClusterState, table: &Arc<Table>) -> Result<Arc<dyn 
 pub(super) fn showing(state: &ClusterState, table: &Arc<Table>, shown: Shown) -> Result<Arc<dyn TableProvider>> {
     let stored = state.draft(table.id).map_or_else(|| Arc::clone(table), |draft| Arc::new(draft.staged(table)));
     let draft = state.draft(table.id).filter(|draft| !draft.keeps_columns());
-    let rows: Arc<dyn TableProvider> = Arc::new(match shown {
+    let mut rows = match shown {
         Shown::ToClients if draft.is_none() => AnchoTable::for_clients(stored),
         Shown::All | Shown::ToClients => AnchoTable::new(stored),
         Shown::WithRowIds => AnchoTable::with_row_ids(stored),
-    });
+    };
+    if let Some(draft) = state.draft(table.id) {
+        // The transaction's collations count, under the names that the scan has for their columns.
+        let staged = |(column, collation): (String, String)| {
+            let Source::Stored(at) = draft.sources().nth(table.schema.0.index_of(&column).ok()?)? else { return None };
+            Some((draft.staged_columns().fields().get(at)?.name().clone(), collation))
+        };
+        rows.collations = collations::declared(table).into_iter().filter_map(staged).collect();
+    }
+    let rows: Arc<dyn TableProvider> = Arc::new(rows);
     let Some(draft) = draft else { return Ok(rows) };
     let schema = match shown {
         Shown::All => Arc::clone(&table.schema.0),

@@ -56,6 +56,8 @@ pub struct AnchoTable {
     /// The start of `schema` that statements see.
     shown: SchemaRef,
     constraints: Constraints,
+    /// See [`super::collations::declared`].
+    pub(super) collations: Vec<(String, String)>,
 }
 
 impl AnchoTable {
@@ -65,7 +67,8 @@ impl AnchoTable {
         // With conflict detection off keys repeat, so the optimizer must not build on a declared key.
         let constraints = Constraints::default();
         let shown = uncommitted::unmarked(Arc::clone(&table.schema.0));
-        Self { schema: Arc::clone(&table.schema.0), shown, table, constraints }
+        let collations = super::collations::declared(&table);
+        Self { schema: Arc::clone(&table.schema.0), shown, table, constraints, collations }
     }
 
     /// The same without a column that is still being filled.

@@ -171,7 +171,11 @@ impl Binder<'_> {
         clauses: &Clauses<'_>,
         scope: &Scope<'_>,
     ) -> Result<Vec<Item>> {
-        let last = match written {
+        let (uncollated, is_collated) = match written {
+            ast::Expr::Collate { expr, .. } => (expr.as_ref(), true),
+            _ => (written, false),
+        };
+        let last = match uncollated {
             ast::Expr::Identifier(name) => Some(name),
             ast::Expr::CompoundIdentifier(parts) => parts.last(),
             _ => None,
@@ -204,7 +208,7 @@ impl Binder<'_> {
         let (name, source) = match (alias, last) {
             (Some(alias), _) => (folded(alias), Source::Alias),
             (_, Some(last)) if is_column => (folded(last), Source::Column),
-            (_, Some(last)) if is_as_written => (folded(last), Source::Written),
+            (_, Some(last)) if is_as_written || is_collated => (folded(last), Source::Written),
             _ if !is_planned => (names::of_expr(written), Source::Written),
             _ if (is_as_written || is_set) && !clauses.has_planned_names => (column_name(written)?, Source::Written),
             _ => (value.qualified_name().1, Source::Planned(column_name(written)?)),
