@@ -199,6 +199,9 @@ fn across_changes(expr: &mut Expr, schema: &DFSchema, zone: &str) -> DfResult<bo
     let (operand, reads_string) = match expr {
         Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field }) => match field.data_type() {
             DataType::Timestamp(_, Some(_)) => (expr.as_mut(), true),
+            DataType::List(item) if matches!(item.data_type(), DataType::Timestamp(_, Some(_))) => {
+                (expr.as_mut(), true)
+            }
             DataType::Date32 | DataType::Time64(_) => (expr.as_mut(), false),
             _ => return Ok(false),
         },
@@ -219,6 +222,9 @@ fn across_changes(expr: &mut Expr, schema: &DFSchema, zone: &str) -> DfResult<bo
     *operand = match operand.get_type(schema) {
         _ if changing_zone(&local).is_none() => return Ok(false),
         Ok(own) if reads_string && own.is_string() => offsets::in_zone(take(operand), zone)?,
+        Ok(DataType::List(item)) if reads_string && item.data_type().is_string() => {
+            offsets::in_zone(take(operand), zone)?
+        }
         Ok(DataType::Timestamp(_, Some(own))) if !reads_string && *own == *zone => at_zone(take(operand), zone),
         _ => return Ok(false),
     };

@@ -179,7 +179,8 @@ impl Binder<'_> {
         }
         check_columns(&rows.plan, columns)?;
         let values = rows.columns.iter().zip(columns);
-        project(rows.plan, values.map(|(own, to)| cast(own.value(), to.data_type().clone()).alias(to.name())).collect())
+        let values = values.map(|(own, to)| cast(own.value(), to.data_type().clone()).alias(to.name())).collect();
+        Ok(crate::dialect::assign_inserted(self.dialect, project(rows.plan, values)?)?)
     }
 }
 

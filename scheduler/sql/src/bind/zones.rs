@@ -214,9 +214,14 @@ fn is_local(data_type: &DataType) -> bool {
 /// The operand of a cast, without an offset that the type ignores.
 fn read_as(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
     let has_offsets = match to {
-        DataType::List(item) if is_local(item.data_type()) => {
-            matches!(type_of(&value, schema), DataType::List(own) if own.data_type().is_string())
-        }
+        DataType::List(item) if is_local(item.data_type()) => match type_of(&value, schema) {
+            DataType::List(own) => own.data_type().is_string(),
+            // The text of a list of one dimension.
+            _ if text_of(&value).is_some_and(|text| text.contains(':') && text.matches(['{', '[']).count() == 1) => {
+                return offsets::as_local(cast(value, DataType::new_list(DataType::Utf8View, true)));
+            }
+            _ => false,
+        },
         // PostgreSQL's dialect has its own rules for a string.
         other => is_local(other) && !dialect.is_postgresql() && type_of(&value, schema).is_string(),
     };

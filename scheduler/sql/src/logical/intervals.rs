@@ -65,6 +65,8 @@ fn in_keys(node: &mut LogicalPlan, schema: &DFSchema) -> Result<bool> {
                     measure_as(right, &common, second);
                     (join.join_constraint, is_changed) = (JoinConstraint::On, true);
                 }
+                // DataFusion would compute the call in a column with the name of its argument.
+                is_changed |= former::unmark(left) | former::unmark(right);
             }
             is_changed
         }

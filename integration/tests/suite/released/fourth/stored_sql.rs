@@ -77,6 +77,9 @@ pub(super) fn printed_definitions_give_the_same_rows(fixture: &Fixture) -> anyho
         copy("VIEW", view)?;
         is_same(&format!("SELECT * FROM {{s}}.{view} ORDER BY 1"))?;
     }
+    let except = "SELECT short FROM forms.inputs EXCEPT SELECT INTERVAL '1 day'";
+    fixture.sql(&format!("CREATE VIEW again.others AS /* dialect: ancho 0.3 */ {except}"))?;
+    gives(fixture, "SELECT * FROM again.others", &["24 hours"])?;
     copy("FUNCTION", "cut")?;
     gives(fixture, "SELECT again.cut(2.7)", &["2"])?;
     fixture

@@ -36,6 +36,15 @@ fn mark<'v>(values: impl IntoIterator<Item = &'v mut Expr>, only_nested: bool, s
     }
 }
 
+/// Returns whether the value was marked.
+pub(super) fn unmark(value: &mut Expr) -> bool {
+    match value {
+        Expr::ScalarFunction(call) if call.name() == BY_FIELDS => *value = call.args.swap_remove(0),
+        _ => return false,
+    }
+    true
+}
+
 /// Marks the operands of a node that was just bound in a former dialect.
 pub(crate) fn in_operands(expr: &mut Expr, dialect: SqlDialect, schema: &DFSchema) {
     let is_postgresql = dialect.is_postgresql();
