@@ -32,6 +32,7 @@ pub(crate) mod decimal_functions;
 pub mod decimal_kernels;
 pub(crate) mod decimals;
 pub mod floats;
+pub mod former_set_operations;
 mod group_totals;
 mod interval_kernels;
 pub mod interval_length;
@@ -67,5 +68,6 @@ pub fn unify_numbers(plan: LogicalPlan) -> Result<LogicalPlan> {
             floats::target(own, all, usage).or_else(|| narrow_decimals::target(own, all, usage)).or_else(of_times)
         })
     };
-    operands::convert_with(plan, convert, &set_operations::widen_result)
+    let computed = former_set_operations::computed_columns(&plan)?;
+    operands::convert_with(plan, convert, &|join| set_operations::widen_result(join, &computed))
 }

@@ -1,5 +1,5 @@
 //! The result types of `INTERSECT` and `EXCEPT`. DataFusion plans them as joins, which would have the types of the left input.
-use std::{slice, sync::Arc};
+use std::{collections::HashSet, slice, sync::Arc};
 
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, TimeUnit};
 use datafusion::{
@@ -10,6 +10,7 @@ use datafusion::{
 
 use super::{
     floats,
+    former_set_operations::is_former,
     narrow_decimals::widened,
     operands::{Usage, element_type, projected, widens, with_element_type},
 };
@@ -22,13 +23,15 @@ pub fn is_set_operation(join: &Join) -> bool {
 }
 
 /// If the join is a set operation, casts the columns of its left input to the types of both. Returns whether it did.
-pub(super) fn widen_result(join: &mut Join) -> Result<bool> {
+/// In one that 0.3.0 stored, only the `computed` columns are cast.
+pub(super) fn widen_result(join: &mut Join, computed: &HashSet<String>) -> Result<bool> {
     if !is_set_operation(join) {
         return Ok(false);
     }
     let [left, right] = [&join.left, &join.right].map(|input| Arc::clone(input.schema()));
+    let is_former = is_former(join);
     convert_left(join, &|index, column| {
-        let own = left.field(index).data_type();
+        let own = Some(left.field(index)).filter(|own| !is_former || computed.contains(own.name()))?.data_type();
         let result = result_type(own, right.field(index).data_type()).filter(|result| result != own)?;
         Some(cast(column, result))
     })
@@ -67,7 +70,7 @@ pub fn convert_left(join: &mut Join, value: Conversion<'_>) -> Result<bool> {
 }
 
 /// As for a union, except that every value of `own` must fit. `None` keeps `own`.
-fn result_type(own: &DataType, other: &DataType) -> Option<DataType> {
+pub(super) fn result_type(own: &DataType, other: &DataType) -> Option<DataType> {
     if own == other {
         return None;
     }

@@ -98,6 +98,11 @@ impl Binder<'_> {
 
     /// Casts an argument or the result of a SQL function, where PostgreSQL's `CHAR` has no length.
     pub(super) fn cast_for_function(&mut self, value: Expr, to: &ast::DataType, scope: &Scope<'_>) -> Result<Expr> {
+        if !self.dialect.is_former()
+            && let Ok(field) = self.field(Precision::from_sql(to).map(Precision::unrounded).as_ref().unwrap_or(to))
+        {
+            check_assignment(&type_of(&value, scope.schema), field.data_type())?;
+        }
         if !(self.is_postgresql() && matches!(to, ast::DataType::Char(_))) {
             return self.cast_to(value, to, scope);
         }

@@ -2,7 +2,7 @@
 use std::collections::HashSet;
 
 use ancho_core::error::Condition;
-use ancho_semantics::exact::{set_operations::is_set_operation, unify_numbers};
+use ancho_semantics::exact::{former_set_operations, set_operations::is_set_operation, unify_numbers};
 use arrow::datatypes::Field;
 use datafusion::logical_expr::{
     Distinct, Expr, LogicalPlan, LogicalPlanBuilder, lit,
@@ -93,6 +93,12 @@ impl Binder<'_> {
                 self.by_value(SqlType::Jsonb, first)?;
                 self.by_value(SqlType::Jsonb, second)?;
             }
+        }
+        if self.dialect.is_former()
+            && !self.is_postgresql()
+            && let LogicalPlan::Join(join) = &mut plan
+        {
+            former_set_operations::mark(join, self.has_mixed_numbers);
         }
         Ok(Relation::in_plan(columns, plan).settled())
     }

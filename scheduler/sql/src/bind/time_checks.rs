@@ -49,6 +49,9 @@ impl Binder<'_> {
                 let members = subquery.subquery.schema().fields().iter().map(|field| field.data_type().clone());
                 self.check_meeting(members.chain([type_of(expr, schema)]), compared)
             }
+            Expr::WindowFunction(call) if matches!(call.fun.name(), "lag" | "lead") => {
+                check(call.params.args.iter().step_by(2).collect(), compared)
+            }
             Expr::ScalarFunction(call) => match call.name() {
                 "coalesce" | "greatest" | "least" | "make_array" | "nvl" => check(call.args.iter().collect(), chosen),
                 "nullif" => check(call.args.iter().collect(), compared),

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_core::{error::beyond_nanoseconds, limits::memory};
 use arrow::{
-    array::{AsArray, StringArray},
+    array::{Array, AsArray, StringArray},
     compute::{
         cast, is_null,
         kernels::{length, zip::zip},
@@ -32,6 +32,10 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         BinaryLength::Bits.on(string::bit_length()),
         BinaryHex.on(string::to_hex()),
         FloatSeconds.on(datetime::to_timestamp(&in_utc)),
+        ZonedText.on(datetime::to_timestamp_seconds(&in_utc)),
+        ZonedText.on(datetime::to_timestamp_millis(&in_utc)),
+        ZonedText.on(datetime::to_timestamp_micros(&in_utc)),
+        ZonedText.on(datetime::to_timestamp_nanos(&in_utc)),
     ]
 }
 
@@ -161,6 +165,32 @@ pub(crate) fn upper_hex(bytes: &[u8]) -> String {
     bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
 }
 
+/// For a column of strings, `to_timestamp` and its kin return timestamps without the zone that their type has.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct ZonedText;
+
+impl Patch for ZonedText {
+    fn for_other_options(&self) -> Option<Self> {
+        Some(Self)
+    }
+
+    fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let to = args.return_type().clone();
+        let (DataType::Timestamp(_, Some(zone)), Some(ColumnarValue::Array(first))) = (&to, args.args.first()) else {
+            return builtin.inner().invoke_with_args(args);
+        };
+        if !first.data_type().is_string() {
+            return builtin.inner().invoke_with_args(args);
+        }
+        // An executor knows the session's zone only from the type.
+        let mut options = ConfigOptions::default();
+        options.execution.time_zone = Some(zone.to_string());
+        let in_zone = builtin.inner().with_updated_config(&options);
+        let instants = in_zone.as_ref().unwrap_or(builtin).inner().invoke_with_args(args)?;
+        instants.cast_to(&DataType::Int64, None)?.cast_to(&to, None)
+    }
+}
+
 /// `to_timestamp` of a float stops at the ends of the range, takes NaN for 1970, and shows rounding errors as nanoseconds.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct FloatSeconds;
@@ -172,7 +202,7 @@ impl Patch for FloatSeconds {
 
     fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         if !matches!(args.args.as_slice(), [seconds] if seconds.data_type().is_floating()) {
-            return builtin.inner().invoke_with_args(args);
+            return ZonedText.invoke(builtin, args);
         }
         let seconds = cast(&args.args[0].to_array(args.number_rows)?, &DataType::Float64)?;
         let ticks = (seconds.as_primitive::<Float64Type>())

@@ -125,6 +125,11 @@ fn in_list_function(call: &mut ScalarFunction, schema: &DFSchema) -> Result<bool
             | "list_distinct",
             [list, ..],
         ) if has_intervals(&type_of(list, schema)) => return Err(not_by_length(name, "unnest the list").into()),
+        ("greatest" | "least" | "nullif", [first, ..])
+            if interval_type(first, schema).is_some_and(|own| own.is_nested()) =>
+        {
+            return Err(not_by_length(&format!("{name} of arrays or structs"), "compare them in CASE").into());
+        }
         _ => false,
     })
 }
@@ -161,7 +166,10 @@ fn in_window(call: &mut WindowFunction, schema: &DFSchema) -> Result<bool> {
     }
     let name = call.fun.name();
     let in_call = in_arguments(name, params.distinct, &mut params.args, schema);
-    if (params.distinct || picks_by_order(name)) && params.args.iter().any(|own| has_intervals(&type_of(own, schema))) {
+    // With `EXCLUDE`, the aggregate's name is the end of the function's.
+    let compares =
+        params.distinct || picks_by_order(name) || name.ends_with("excluding_min") || name.ends_with("excluding_max");
+    if compares && params.args.iter().any(|own| has_intervals(&type_of(own, schema))) {
         return Err(not_by_length(&format!("this {name} over a window"), "use GROUP BY in a subquery").into());
     }
     let in_order = measure_keys(params.order_by.iter_mut().map(|key| &mut key.expr), schema);

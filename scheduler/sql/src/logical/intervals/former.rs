@@ -61,6 +61,9 @@ pub(crate) fn in_operands(expr: &mut Expr, dialect: SqlDialect, schema: &DFSchem
         Expr::ScalarFunction(call) if call.name().starts_with("array_") || call.name() == "list_distinct" => {
             mark(&mut call.args, false, schema);
         }
+        Expr::ScalarFunction(call) if matches!(call.name(), "greatest" | "least" | "nullif") => {
+            mark(&mut call.args, true, schema);
+        }
         // The arguments of `grouping` must stay the keys, and a plain sum compares nothing.
         Expr::AggregateFunction(call) if call.func.name() != "grouping" => {
             let (name, params) = (call.func.name(), &mut call.params);
