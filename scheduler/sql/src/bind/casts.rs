@@ -44,6 +44,7 @@ use crate::{
     dialect::{
         assigned,
         numbers::{text_of, type_of},
+        operators::type_parameter,
         prepared, refusals, spellings,
     },
     logical::text_types::declared::cast_label,
@@ -189,12 +190,13 @@ impl Binder<'_> {
             && let Some(to) = text_of(name).and_then(|name| name.parse::<DataType>().ok())
             && !self.dialect.is_former()
         {
+            // As in `INSERT`, the value of such a parameter is checked when it is bound.
+            let may_round = to.is_integer() || to == DataType::Float32;
+            type_parameter(value, || (may_round || to.is_temporal()).then(|| to.clone()));
             let from = type_of(value, scope.schema);
             check_assignment(&from, &to)?;
             *value = prepared(self.dialect, std::mem::take(value), &to, scope.schema)?;
-            // The PostgreSQL protocol types a parameter by the call around it.
-            let may_be_number = from.is_numeric() || (from.is_null() && !self.is_postgresql());
-            if may_be_number && (to.is_integer() || to == DataType::Float32) {
+            if may_round && (from.is_numeric() || from.is_null()) {
                 *value = conversions::converted(std::mem::take(value), &to)?;
             }
         }
