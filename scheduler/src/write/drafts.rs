@@ -5,6 +5,7 @@ use ancho_control::state::{CONSTRAINTS, ClusterState, Schema, Table, drafts::Sou
 use ancho_core::{
     alter::is_working_name,
     error::{Error, Result},
+    table_options::ON_CONFLICT,
 };
 use ancho_exec::plan::changes::{UpdateForm, WriteForm};
 use arrow::{
@@ -75,6 +76,8 @@ impl<'a> Translation<'a> {
             }
         }
         carry_rules(altered, &names, &mut stored)?;
+        stored.params.remove(ON_CONFLICT);
+        stored.params.extend(altered.params.get(ON_CONFLICT).map(|action| (ON_CONFLICT.to_owned(), action.clone())));
         Ok(Some(Box::new(Self { altered, stored, positions, names })))
     }
 

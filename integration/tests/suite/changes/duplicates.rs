@@ -41,6 +41,9 @@ fn a_key_is_replaced_only_on_request() {
             ("SELECT replaces_rows FROM system.tables WHERE table_name = 't'", "true"),
             ("ALTER TABLE t SET (on_conflict = DEFAULT)", "0"),
             ("INSERT INTO t VALUES (3, 0)", REMEDY),
+            ("BEGIN; ALTER TABLE t SET (on_conflict = 'replace'); INSERT INTO t VALUES (3, 33); COMMIT", "1"),
+            ("BEGIN; ALTER TABLE t SET (on_conflict = DEFAULT); INSERT INTO t VALUES (3, 0); COMMIT", REMEDY),
+            ("SELECT v FROM t WHERE k = 3", "33"),
         ];
         check(&client, &steps).await?;
         the_newer_row_wins(&client).await?;
