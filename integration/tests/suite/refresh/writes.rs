@@ -181,10 +181,9 @@ fn a_dataset_takes_writes_and_loses_them_only_as_its_owner_says() {
             ensure!(change.detail.as_ref().is_some_and(|why| why.contains("file_create")), "{changed}: {change:?}");
             ensure!(here(&client, ROWS).await? == ["2:20"], "{changed}");
         }
-        // With it, the refresh that failed is tried again.
         client.apply(&spec("", LOCAL)).await?;
-        wait_until("the refresh", DEADLINE, || async { Ok((here(&client, ROWS).await? == ["1:10"]).then_some(())) })
-            .await?;
+        refresh().await?;
+        ensure!(here(&client, ROWS).await? == ["1:10"]);
         changes(&client, "DELETE FROM t WHERE id = 1", 1).await?;
         client.apply(&spec("", "mode: file_create")).await?;
         refresh().await?;
