@@ -53,11 +53,12 @@ impl Binder<'_> {
         self.session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00")
     }
 
-    /// The type of an instant in the session's zone, if it has another one.
+    /// The type of an instant in UTC, if it has another zone than the session's. Other sessions relabel columns as they
+    /// read them, and what is left is in UTC for all: the parts of lists and structs, and the row of a table's own expression.
     fn relabeled(&self, own: &DataType) -> Option<DataType> {
-        let (DataType::Timestamp(unit, Some(zone)), session) = (own, self.session_zone()) else { return None };
-        // An expression of a table reads its row in UTC, in whichever session it is checked.
-        (**zone != *session && !is_utc(Some(zone))).then(|| DataType::Timestamp(*unit, Some(session.into())))
+        let DataType::Timestamp(unit, Some(zone)) = own else { return None };
+        (**zone != *self.session_zone() && !is_utc(Some(zone)))
+            .then(|| DataType::Timestamp(*unit, Some("+00:00".into())))
     }
 
     /// An operand in the session's zone.
