@@ -27,7 +27,8 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("RESTORE TABLE p TO VERSION 1", "3"),
     ("CREATE OR REPLACE TABLE p (id INT PRIMARY KEY)", "!2BP01 link"),
     ("ALTER TABLE p SET (pk_conflict_detection = 'none')", "!2BP01 link"),
-    ("CREATE TABLE coded (code TEXT REFERENCES p (code)); INSERT INTO coded VALUES ('a')", "1"),
+    ("CREATE TABLE coded (code TEXT REFERENCES p (code))", "0"),
+    ("INSERT INTO coded VALUES ('a')", "1"),
     ("ALTER TABLE p SET (on_conflict = 'replace')", "0"),
     ("INSERT INTO p VALUES (1, 'z')", "!23503 (code) = (a)"),
     ("INSERT OR REPLACE INTO p VALUES (1, 'z')", "!23503 (code) = (a)"),
@@ -56,11 +57,16 @@ const STATEMENTS: &[(&str, &str)] = &[
 
 /// The user sees no row of `hidden`, and cannot read `p`.
 const PRIVILEGES: &[(&str, &str)] = &[
-    ("CREATE TABLE hidden (id INT PRIMARY KEY); INSERT INTO hidden VALUES (1), (2)", "2"),
+    ("CREATE TABLE hidden (id INT PRIMARY KEY)", "0"),
+    ("INSERT INTO hidden VALUES (1), (2)", "2"),
     ("CREATE TABLE notes (p INT REFERENCES p, h INT REFERENCES hidden ON DELETE CASCADE)", "0"),
-    ("CREATE TABLE secret (h INT REFERENCES hidden ON DELETE CASCADE); INSERT INTO secret VALUES (1), (2)", "2"),
-    ("CREATE ROLE ann; GRANT INSERT, ALTER, SELECT ON notes TO ann; GRANT SELECT, DELETE ON hidden TO ann", "0"),
-    ("ALTER TABLE hidden ENABLE ROW LEVEL SECURITY; CREATE POLICY one ON hidden USING (id = 1)", "0"),
+    ("CREATE TABLE secret (h INT REFERENCES hidden ON DELETE CASCADE)", "0"),
+    ("INSERT INTO secret VALUES (1), (2)", "2"),
+    ("CREATE ROLE ann", "0"),
+    ("GRANT INSERT, ALTER, SELECT ON notes TO ann", "0"),
+    ("GRANT SELECT, DELETE ON hidden TO ann", "0"),
+    ("ALTER TABLE hidden ENABLE ROW LEVEL SECURITY", "0"),
+    ("CREATE POLICY one ON hidden USING (id = 1)", "0"),
     ("SET ROLE ann", "0"),
     ("INSERT INTO notes VALUES (1, 1), (2, 2)", "2"),
     ("INSERT INTO notes VALUES (77, 2)", "!23503 a key is not in table p"),
@@ -124,7 +130,7 @@ fn every_way_to_write_is_checked() {
         flight_sql_lists_the_key(&client).await?;
         of_two_writers_one_fails(&client, &cluster.client()?).await?;
         let shown = first_column(&client.query("SHOW CREATE TABLE c").await?)?.concat();
-        ensure!(shown.contains("REFERENCES p (id)") && !shown.contains("ENFORCED"), "{shown}");
+        ensure!(shown.contains("link FOREIGN KEY (p) REFERENCES p") && !shown.contains("ENFORCED"), "{shown}");
         cluster.stop().await
     });
 }
