@@ -204,8 +204,9 @@ public class FlightJdbc {
         same("the largest long as a bound", 1, () -> first(count + "id < ?", s -> s.setLong(1, Long.MAX_VALUE)));
         same("a fraction", 0, () -> first(count + "id = ?", s -> s.setDouble(1, 7.5)));
         same("a decimal fraction", 1, () -> first(count + "id < ?", s -> s.setBigDecimal(1, new BigDecimal("7.5"))));
-        same("elements that would change", 0, () -> first(count + "id = ANY(?)", elements("DOUBLE", 7.5, 4294967303.0)));
-        same("elements", 1, () -> first(count + "id = ANY(?)", elements("INTEGER", 6, 7)));
+        update("CREATE TABLE lists AS SELECT CAST([7] AS INT[]) AS ids");
+        same("an element that would be cut", false, () -> first("SELECT ids = ? FROM lists", elements("DOUBLE", 7.5)));
+        same("an element that would wrap", false, () -> first("SELECT ids = ? FROM lists", elements("BIGINT", 4294967303L)));
         refused("a long for a column", "parameter $1", () -> update("INSERT INTO numbers (id) VALUES (?)", s -> s.setLong(1, 4294967297L)));
         refused("a long that is rounded", "CAST(? AS BIGINT)", () -> first(count + "CAST(id AS BIGINT) = ?", s -> s.setLong(1, (1L << 53) + 1)));
         same("an integer as a factor", 14, () -> first("SELECT id * ? FROM numbers", s -> s.setInt(1, 2)));
