@@ -21,7 +21,7 @@ const TABLES: [&str; 3] = [
     "cascaded (k INT REFERENCES p ON DELETE CASCADE ON UPDATE CASCADE)",
 ];
 const ORPHANS: &str =
-    "SELECT count(*) FROM (SELECT k FROM kept UNION ALL SELECT k FROM cascaded) WHERE k NOT IN (SELECT k FROM p)";
+    "SELECT count(*) FROM (SELECT k FROM kept UNION ALL SELECT k FROM cascaded) c WHERE c.k NOT IN (SELECT k FROM p)";
 
 #[derive(Default)]
 struct Load {

@@ -273,7 +273,9 @@ impl Action {
             ) => 0,
             Self::ChangeType { .. } => 1,
             Self::AddColumn(_) => 2,
-            Self::RenameColumn { .. } => 4,
+            // A foreign key may reference a new `UNIQUE`.
+            Self::AddForeignKey { .. } | Self::ValidateConstraint(_) | Self::AlterConstraint { .. } => 4,
+            Self::RenameColumn { .. } => 5,
             _ => 3,
         }
     }

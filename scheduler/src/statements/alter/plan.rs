@@ -139,8 +139,10 @@ impl Plan {
             Action::DropColumn { name, if_exists: true, .. } if self.table().schema.0.index_of(name).is_err() => Ok(()),
             Action::DropColumn { name, behavior, .. } => {
                 let (cascades, id) = (*behavior == Some(DropBehavior::Cascade), self.former.id);
+                let left = Arc::clone(&self.table().schema.0);
+                let goes = |column: &String| column == name || left.index_of(column).is_err();
                 let depends = |child: TableId, key: &ForeignKey| {
-                    key.is_enforced && key.referenced.contains(name) && !(child == id && key.columns.contains(name))
+                    key.is_enforced && key.referenced.contains(name) && !(child == id && key.columns.iter().any(goes))
                 };
                 self.drop_foreign_keys(state, &depends, &format!("column {name}"), cascades)?;
                 self.drop_indexes_of(state, name)?;
