@@ -340,6 +340,17 @@ mod tests {
     }
 
     #[test]
+    fn a_number_is_no_date_or_time() {
+        for wanted in [DataType::Date32, DataType::Timestamp(TimeUnit::Microsecond, None)] {
+            for kind in [StatementKind::Query, StatementKind::Update] {
+                let error = fitted(Arc::new(Int64Array::from(vec![19_000])), &wanted, kind).unwrap_err();
+                assert!(error.has_condition(Condition::TypeMismatch), "{error}");
+                assert_eq!(fitted(Arc::new(Int64Array::from(vec![None])), &wanted, kind).unwrap(), wanted);
+            }
+        }
+    }
+
+    #[test]
     fn a_double_is_the_nearest_real_but_does_not_become_infinite() {
         let real = |value: f64, kind| fitted(Arc::new(Float64Array::from(vec![value])), &DataType::Float32, kind);
         for value in [0.1, 1e-50, f64::NEG_INFINITY, f64::NAN] {
