@@ -102,7 +102,9 @@ async fn of_two_writers_one_fails(one: &Client, other: &Client) -> Result<()> {
         let transaction = one.begin().await?;
         transaction.update(SNAPSHOT).await?;
         transaction.update(open).await?;
-        other.update(meanwhile).await?;
+        for sql in meanwhile.split("; ") {
+            other.update(sql).await?;
+        }
         let state = transaction.commit().await.err().map(|failure| failure.error.sqlstate().to_owned());
         ensure!(state.as_deref() == (!commits).then_some("40001"), "{open}: {state:?}");
     }
