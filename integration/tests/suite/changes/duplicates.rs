@@ -23,8 +23,9 @@ fn a_key_is_replaced_only_on_request() {
     run(async {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(2).start().await?;
-        let (client, dir) = (cluster.client()?, tempfile::tempdir()?);
-        let file = dir.path().join("t.csv");
+        let (client, dir) = (cluster.client()?, cluster.dir().join("files"));
+        fs::create_dir_all(&dir)?;
+        let file = dir.join("t.csv");
         fs::write(&file, "k,v\n8,80\n1,11\n")?;
         let copy = format!("COPY t FROM '{}'", file.display());
         every_write_refuses(&client, &copy).await?;
