@@ -34,7 +34,7 @@ const CASES: &[(&str, &str)] = &[
     ("INSERT INTO few VALUES (1)", "42601"),
     ("SELECT generate_series(1, 3)", "{1,2,3}"),
     ("SELECT g, value, localtime FROM (SELECT 5 AS g, 6 AS localtime) t, generate_series(1, 1) g", "5|1|6"),
-    ("SELECT to_json(ARRAY['{}'::json])", "[\"{}\"]"),
+    ("SELECT to_json(ARRAY['{}'::json])", "[{}]"),
     ("SELECT character varying, 2::character varying FROM (SELECT 1 AS character) t", "1|2"),
     ("SELECT n#>'[a' FROM (SELECT 'z' AS n#) t", "t"),
     ("SELECT 1 AS current_schema, current_schema + 1", "1|2"),
