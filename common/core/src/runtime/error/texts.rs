@@ -101,6 +101,7 @@ const PATTERNS: &[(Variant, &str, Meaning)] = &[
     (Variant::Plan,      "Execution error: Function '",                Worded(wording::wrong_arguments)),
     (Variant::Plan,      "Failed to coerce arguments to satisfy a call", Worded(wording::wrong_arguments)),
     (Variant::Plan,      "'@' does not support zero arguments",        Worded(wording::no_arguments)),
+    (Variant::Plan,      "'",                                          Worded(wording::unknown_variable)),
     (Variant::Plan,      "@ does not support type ",                   Worded(wording::wrong_arguments)),
     (Variant::NotImplemented, "Unsupported SQL type ",                 Worded(wording::unknown_type)),
     (Variant::Plan,      "No value found for placeholder",             Invalid(Condition::UnboundParameter)),

@@ -196,10 +196,15 @@ fn received(errors: &str) -> String {
 
 /// One other message starts with a quoted name, and the user chooses that name. Its fixed end tells it apart.
 pub(super) fn no_arguments(message: &str) -> Error {
-    if message.ends_with("' is not a variable which can be viewed with 'SHOW'") {
-        return Error::invalid(plain(message)).with(Condition::UnknownObject);
-    }
-    wrong_arguments(message)
+    if message.ends_with(NO_VARIABLE) { unknown_variable(message) } else { wrong_arguments(message) }
+}
+
+const NO_VARIABLE: &str = "' is not a variable which can be viewed with 'SHOW'";
+
+/// For any message that starts with a quoted name.
+pub(super) fn unknown_variable(message: &str) -> Error {
+    let error = Error::invalid(plain(message));
+    if message.ends_with(NO_VARIABLE) { error.with(Condition::UnknownObject) } else { error }
 }
 
 pub(super) fn unknown_type(message: &str) -> Error {
