@@ -46,6 +46,8 @@ pub(super) fn printed_definitions_give_the_same_rows(fixture: &Fixture) -> anyho
     fixture.sql("CREATE SCHEMA again")?;
     let copy = |kind: &str, name: &str| {
         let sql = definition(fixture, &format!("{kind} forms.{name}"))?;
+        // Comments come first, and say what names mean.
+        let sql = &sql[sql.find("CREATE ").context("no statement")?..];
         let sql = sql.replacen("forms.", "again.", 1).replace("ON forms.inputs ", "ON again.inputs ");
         fixture.sql(&sql).with_context(|| sql.clone())
     };
