@@ -41,7 +41,7 @@ fn a_constant_default_is_one_commit_and_every_reader_sees_it() {
         let changes = [
             ("ALTER TABLE t ALTER d SET DEFAULT 8", "0"),
             ("INSERT INTO t (k, d, ts) VALUES (-1, DEFAULT, NULL), (-2, NULL, NULL)", "2"),
-            ("INSERT INTO t (k, s) VALUES (-3, NULL)", "!23514 t_s_not_null"),
+            ("INSERT INTO t (k, s) VALUES (-3, NULL)", "!23502 t_s_not_null"),
             ("UPDATE t SET v = d WHERE k = 5", "1"),
             ("ALTER TABLE t ALTER d TYPE BIGINT", "0"),
             ("ALTER TABLE t SET (indexes = '(d)', maintained_aggregates = 'count(*) GROUP BY d', replicas = 2)", "0"),

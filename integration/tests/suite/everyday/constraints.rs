@@ -100,7 +100,7 @@ mod full {
         ),
         ("ALTER TABLE d ADD COLUMN size INT NOT NULL DEFAULT 5", "0"),
         ("SELECT sum(size) FROM d", "65"),
-        ("UPDATE d SET size = NULL", "!23514 d_size_not_null"),
+        ("UPDATE d SET size = NULL", "!23502 d_size_not_null"),
         ("ALTER TABLE d ADD COLUMN bad INT DEFAULT 0 CHECK (bad > 0)", "!23514 d_bad_check"),
         ("SELECT bad FROM d", "!42703 bad"),
         ("CREATE TABLE x (a INT DEFAULT 'one')", "!22P02 DEFAULT of column a"),

@@ -38,7 +38,7 @@ const AS_IN_POSTGRES: &[(&str, &str)] = &[
     ("DELETE FROM g RETURNING *", "1 0 0, 2 15 30, 4 NULL NULL, 5 2 4, 50 1 2, 6 6 12, 7 7 14"),
     ("ALTER TABLE g RENAME COLUMN a TO \"A a\"", "0"),
     ("ALTER TABLE g RENAME COLUMN n TO id", "0"),
-    ("ALTER TABLE g DROP COLUMN \"A a\"", "!42 generated column b"),
+    ("ALTER TABLE g DROP COLUMN \"A a\"", "!2BP01 generated column b"),
     ("ALTER TABLE g ALTER id SET DEFAULT 1", "!42 identity"),
     ("INSERT INTO g (\"A a\") SELECT 3 RETURNING *", "8 3 6"),
     ("TRUNCATE g", "1"),
