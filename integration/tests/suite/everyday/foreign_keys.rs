@@ -53,6 +53,16 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("ALTER TABLE free ALTER CONSTRAINT loose NOT ENFORCED", "0"),
     ("INSERT INTO free VALUES (9)", "1"),
     ("INSERT INTO p VALUES (1, 'a'), (3, 'c')", "2"),
+    ("CREATE TABLE partly (p INT, FOREIGN KEY (p) REFERENCES p MATCH PARTIAL)", "!0A000 MATCH PARTIAL"),
+    ("CREATE TABLE back (p INT CONSTRAINT again REFERENCES p) WITH (undo_retention = '1h')", "0"),
+    ("INSERT INTO p VALUES (5, 'e')", "1"),
+    ("INSERT INTO back VALUES (5)", "1"),
+    ("DROP TABLE back", "0"),
+    ("DELETE FROM p WHERE id = 5", "1"),
+    ("UNDROP TABLE back", "0"),
+    ("INSERT INTO back VALUES (6)", "!23503 again"),
+    ("ALTER TABLE back VALIDATE CONSTRAINT again", "!23503 (p) = (5)"),
+    ("DROP TABLE back", "0"),
 ];
 
 /// The user sees no row of `hidden`, and cannot read `p`.

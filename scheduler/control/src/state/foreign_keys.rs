@@ -1,6 +1,6 @@
 //! Foreign keys. The scheduler that runs a write enforces them. A change of an enforced key raises the schema version of
 //! both tables, so a write that was checked against the former keys cannot commit.
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use ancho_core::{
     alter::ColumnChange,
@@ -8,26 +8,64 @@ use ancho_core::{
     ids::TableId,
     spec::settings::keeps_repeats,
 };
-use serde::{Deserialize, Serialize};
 
 use super::{ClusterState, ConstraintKind, Constraints, Table, TableName, definitions::Step};
 
 const MAX_PER_TABLE: usize = 200;
 
-/// Ends the options of a key that stored rows may violate.
-const NOT_VALID: &str = " NOT VALID";
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForeignKey {
     pub columns: Vec<String>,
     /// The referenced table.
     pub table: TableId,
     pub referenced: Vec<String>,
-    /// Clauses such as `ON DELETE CASCADE`, each after a space.
-    pub options: String,
+    pub clauses: KeyClauses,
+    /// `NOT VALID`: stored rows may violate it.
+    pub is_not_valid: bool,
     /// From cluster version 5 on.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_enforced: bool,
+}
+
+/// What a key declares; `None` for a clause that it leaves out. Its text has a space before each clause.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct KeyClauses {
+    pub matching: Option<KeyMatch>,
+    pub on_update: Option<KeyAction>,
+    pub on_delete: Option<KeyAction>,
+    pub is_deferrable: Option<bool>,
+    pub is_initially_deferred: Option<bool>,
+}
+
+impl fmt::Display for KeyClauses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let clauses = [
+            ("MATCH ", self.matching.map(KeyMatch::sql)),
+            ("ON UPDATE ", self.on_update.map(KeyAction::sql)),
+            ("ON DELETE ", self.on_delete.map(KeyAction::sql)),
+            ("", self.is_deferrable.map(|is| if is { "DEFERRABLE" } else { "NOT DEFERRABLE" })),
+            ("INITIALLY ", self.is_initially_deferred.map(|is| if is { "DEFERRED" } else { "IMMEDIATE" })),
+        ];
+        clauses.into_iter().try_for_each(|(start, end)| end.map_or(Ok(()), |end| write!(f, " {start}{end}")))
+    }
+}
+
+/// What a key with a NULL in some of its columns must match.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyMatch {
+    Simple,
+    Full,
+    /// Never enforced.
+    Partial,
+}
+
+impl KeyMatch {
+    fn sql(self) -> &'static str {
+        match self {
+            Self::Simple => "SIMPLE",
+            Self::Full => "FULL",
+            Self::Partial => "PARTIAL",
+        }
+    }
 }
 
 /// What becomes of the rows that reference a row which is deleted, or whose key changes.
@@ -65,61 +103,40 @@ pub struct Link<'a> {
 impl ForeignKey {
     #[must_use]
     pub fn on_delete(&self) -> KeyAction {
-        self.action("DELETE")
+        self.clauses.on_delete.unwrap_or(KeyAction::NoAction)
     }
 
     #[must_use]
     pub fn on_update(&self) -> KeyAction {
-        self.action("UPDATE")
-    }
-
-    fn action(&self, event: &str) -> KeyAction {
-        let is_declared = |action: &KeyAction| self.options.contains(&format!("ON {event} {}", action.sql()));
-        let actions = [KeyAction::Restrict, KeyAction::Cascade, KeyAction::SetNull, KeyAction::SetDefault];
-        actions.into_iter().find(is_declared).unwrap_or(KeyAction::NoAction)
+        self.clauses.on_update.unwrap_or(KeyAction::NoAction)
     }
 
     /// Whether its columns must be NULL all together, or not at all.
     #[must_use]
     pub fn matches_full(&self) -> bool {
-        self.options.contains("MATCH FULL")
+        self.clauses.matching == Some(KeyMatch::Full)
     }
 
     #[must_use]
     pub fn is_deferrable(&self) -> bool {
-        self.options.replace("NOT DEFERRABLE", "").contains("DEFERRABLE") || self.is_initially_deferred()
+        self.clauses.is_deferrable == Some(true) || self.is_initially_deferred()
     }
 
     #[must_use]
     pub fn is_initially_deferred(&self) -> bool {
-        self.options.contains("INITIALLY DEFERRED")
+        self.clauses.is_initially_deferred == Some(true)
     }
 
     /// Whether all stored rows are known to satisfy it.
     #[must_use]
     pub fn is_valid(&self) -> bool {
-        self.is_enforced && !self.options.ends_with(NOT_VALID)
+        self.is_enforced && !self.is_not_valid
     }
 
-    /// Its options as `CREATE TABLE` takes them.
+    /// The same without `NOT VALID`.
     #[must_use]
-    pub fn clauses(&self) -> &str {
-        self.options.trim_end_matches(NOT_VALID)
-    }
-
-    /// The same without `NOT VALID`, or with it.
-    #[must_use]
-    pub fn with_validity(&self, is_valid: bool) -> Self {
-        Self { options: format!("{}{}", self.clauses(), if is_valid { "" } else { NOT_VALID }), ..self.clone() }
-    }
-
-    /// The same with other clauses of deferral.
-    #[must_use]
-    pub fn with_deferral(&self, deferral: &str) -> Self {
-        let endings = [" INITIALLY DEFERRED", " INITIALLY IMMEDIATE", " NOT DEFERRABLE", " DEFERRABLE"];
-        let actions = endings.into_iter().fold(self.clauses(), |rest, ending| rest.trim_end_matches(ending));
-        let options = format!("{actions} {deferral}").trim_end().to_owned();
-        Self { options, ..self.clone() }.with_validity(!self.options.ends_with(NOT_VALID))
+    pub fn validated(&self) -> Self {
+        Self { is_not_valid: false, ..self.clone() }
     }
 
     /// Whether it references just these columns, in any order.
@@ -153,6 +170,11 @@ fn check_enforceable(name: &str, key: &ForeignKey, child: &Table, parent: &Table
             "foreign key {name} cannot be enforced, since {} is a dataset, a materialized view or in memory; declare it \
              NOT ENFORCED",
             table.name
+        )));
+    }
+    if key.clauses.matching == Some(KeyMatch::Partial) {
+        return Err(Error::unsupported(format!(
+            "foreign key {name}: MATCH PARTIAL is not supported; write FULL or SIMPLE"
         )));
     }
     if key.finds_one_row(parent, &parent.constraints()?) {
@@ -214,12 +236,22 @@ impl ClusterState {
         let mut tables = BTreeSet::new();
         for (table, keys) in before.objects.foreign_keys.iter().chain(&self.objects.foreign_keys) {
             for (name, key) in keys {
-                let enforced = |state: &Self| state.link(*table, name).map(|link| link.key.with_validity(true));
+                let enforced = |state: &Self| state.link(*table, name).map(|link| link.key.validated());
                 if enforced(before) != enforced(self) {
                     tables.extend([*table, key.table]);
                 }
             }
         }
+        self.fence_tables(tables);
+    }
+
+    /// The same for the keys that come back with a dropped table.
+    pub(super) fn resume_foreign_keys(&mut self, table: TableId) {
+        let tables: BTreeSet<TableId> = self.links(table).flat_map(|link| [link.child.id, link.parent.id]).collect();
+        self.fence_tables(tables);
+    }
+
+    fn fence_tables(&mut self, tables: BTreeSet<TableId>) {
         for id in tables {
             if let Some(table) = self.tables.get_mut(&id).filter(|table| !table.is_dropped()) {
                 Arc::make_mut(table).schema_version += 1;
@@ -227,22 +259,10 @@ impl ClusterState {
         }
     }
 
-    /// Nothing checks a dropped table, so it comes back with keys that are not enforced.
-    pub(super) fn stop_enforcing(&mut self, dropped: TableId) {
-        if self.links(dropped).next().is_some() {
-            self.retain_foreign_keys(|table, _, key| {
-                key.is_enforced &= table != dropped && key.table != dropped;
-                true
-            });
-        }
-    }
-
-    /// Marks the enforced keys as `NOT VALID` whose parents may have lost rows.
-    pub(super) fn invalidate_foreign_keys(&mut self, has_lost: impl Fn(TableId) -> bool) {
-        self.retain_foreign_keys(|_, _, key| {
-            if key.is_enforced && has_lost(key.table) {
-                *key = key.with_validity(false);
-            }
+    /// Marks enforced keys as `NOT VALID`. `is_in_doubt` gets the child and the parent of each.
+    pub(super) fn invalidate_foreign_keys(&mut self, is_in_doubt: impl Fn(TableId, TableId) -> bool) {
+        self.retain_foreign_keys(|table, _, key| {
+            key.is_not_valid |= key.is_enforced && is_in_doubt(table, key.table);
             true
         });
     }
@@ -280,8 +300,12 @@ impl ClusterState {
         Ok(())
     }
 
+    /// Enforced keys stay for as long as `UNDROP TABLE` can bring the table back.
     pub(super) fn forget_foreign_keys(&mut self, dropped: TableId) {
-        self.retain_foreign_keys(|table, _, key| table != dropped && key.table != dropped);
+        let may_return = self.live_or_dropped(dropped).is_some();
+        self.retain_foreign_keys(|table, _, key| {
+            (table != dropped && key.table != dropped) || (may_return && key.is_enforced)
+        });
     }
 
     pub(super) fn move_foreign_keys(&mut self, from: TableId, to: TableId) {

@@ -112,7 +112,7 @@ pub use departures::DepartureChange;
 pub use emptied::Emptied;
 pub use enums::{EnumChange, EnumType, EnumsVersion};
 pub use file_readers::EVERYONE;
-pub use foreign_keys::{ForeignKey, KeyAction, Link};
+pub use foreign_keys::{ForeignKey, KeyAction, KeyClauses, KeyMatch, Link};
 pub use generation::{
     CounterAction, CounterChange, CounterKey, Draw, FoundSequence, GENERATION, GeneratedColumn, Generation,
     GenerationChange, Identity, IdentityKind, NamedSequence, OwningColumn, Sequence, SequenceChange, SequencePosition,

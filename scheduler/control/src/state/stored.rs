@@ -1,9 +1,10 @@
 //! The stored forms that differ from the types of the state.
 use std::collections::BTreeMap;
 
+use ancho_core::ids::TableId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-use super::{Constraint, details::Details};
+use super::{Constraint, KeyAction, KeyClauses, KeyMatch, details::Details};
 
 /// The entry of the defaults that holds a table's [`Details`] as JSON. No column can have this name.
 const DETAILS: &str = "__ancho_details";
@@ -37,11 +38,78 @@ impl<'de> Deserialize<'de> for super::Constraints {
     }
 }
 
+/// Ends the options of a foreign key.
+const NOT_VALID: &str = " NOT VALID";
+
+#[derive(Serialize, Deserialize)]
+struct ForeignKey {
+    columns: Vec<String>,
+    table: TableId,
+    referenced: Vec<String>,
+    /// Its clauses as SQL, each after a space.
+    options: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_enforced: bool,
+}
+
+impl Serialize for super::ForeignKey {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { columns, table, referenced, clauses, is_not_valid, is_enforced } = self.clone();
+        let options = format!("{clauses}{}", if is_not_valid { NOT_VALID } else { "" });
+        ForeignKey { columns, table, referenced, options, is_enforced }.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for super::ForeignKey {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let ForeignKey { columns, table, referenced, options, is_enforced } = ForeignKey::deserialize(deserializer)?;
+        let (clauses, is_not_valid) = (key_clauses(&options), options.ends_with(NOT_VALID));
+        Ok(Self { columns, table, referenced, clauses, is_not_valid, is_enforced })
+    }
+}
+
+fn key_clauses(options: &str) -> KeyClauses {
+    use KeyAction::{Cascade, NoAction, Restrict, SetDefault, SetNull};
+
+    let (none, actions) = (KeyClauses::default(), [NoAction, Restrict, Cascade, SetNull, SetDefault]);
+    let has = |clause: KeyClauses| options.contains(&clause.to_string());
+    let kinds = [KeyMatch::Simple, KeyMatch::Full, KeyMatch::Partial];
+    KeyClauses {
+        matching: kinds.into_iter().find(|kind| has(KeyClauses { matching: Some(*kind), ..none })),
+        on_update: actions.into_iter().find(|action| has(KeyClauses { on_update: Some(*action), ..none })),
+        on_delete: actions.into_iter().find(|action| has(KeyClauses { on_delete: Some(*action), ..none })),
+        // `NOT DEFERRABLE` first, since it contains the other.
+        is_deferrable: [false, true].into_iter().find(|is| has(KeyClauses { is_deferrable: Some(*is), ..none })),
+        is_initially_deferred: [false, true]
+            .into_iter()
+            .find(|is| has(KeyClauses { is_initially_deferred: Some(*is), ..none })),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::state::{ConstraintKind, Constraints};
+    use crate::state::{ConstraintKind, Constraints, ForeignKey, KeyAction};
+
+    #[test]
+    fn the_options_of_a_foreign_key_are_written_back_as_they_were() {
+        for (options, on_delete, is_deferrable) in [
+            ("", KeyAction::NoAction, false),
+            (" MATCH PARTIAL ON UPDATE CASCADE ON DELETE NO ACTION NOT DEFERRABLE", KeyAction::NoAction, false),
+            (
+                " MATCH FULL ON UPDATE SET NULL ON DELETE SET DEFAULT DEFERRABLE INITIALLY IMMEDIATE",
+                KeyAction::SetDefault,
+                true,
+            ),
+            (" MATCH SIMPLE ON DELETE RESTRICT INITIALLY DEFERRED NOT VALID", KeyAction::Restrict, true),
+        ] {
+            let stored = json!({ "columns": ["a"], "table": 1, "referenced": ["b"], "options": options });
+            let key: ForeignKey = serde_json::from_value(stored.clone()).unwrap();
+            assert_eq!((key.on_delete(), key.is_deferrable(), key.is_enforced), (on_delete, is_deferrable, false));
+            assert_eq!(serde_json::to_value(&key).unwrap(), stored);
+        }
+    }
 
     /// Reads constraints, having checked that they are written back as they were.
     fn read(stored: &Value) -> Constraints {

@@ -530,7 +530,7 @@ impl ClusterState {
         });
         // Without its outbox, a dataset would keep rows that its source never gets.
         self.forget_source_position(table.name.outbox_owner().unwrap_or(table.id));
-        self.invalidate_foreign_keys(|parent| parent == table.id);
+        self.invalidate_foreign_keys(|_, parent| parent == table.id);
         self.tables.insert(table.id, table);
         for id in discarded {
             // What a snapshot has of it is of another past than the new one's.

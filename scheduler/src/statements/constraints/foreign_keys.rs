@@ -1,7 +1,7 @@
 //! Declares, alters and validates foreign keys.
 use ancho_control::state::{
-    ClusterState, ForeignKey, KeyAction, Link, MAX_NAME_BYTES, Privilege, Table, TableName, definitions::Step,
-    lookup::existing,
+    ClusterState, ForeignKey, KeyAction, KeyClauses, KeyMatch, Link, MAX_NAME_BYTES, Privilege, Table, TableName,
+    definitions::Step, lookup::existing,
 };
 use ancho_core::{
     dialect::folded,
@@ -13,7 +13,8 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_name;
 use arrow::datatypes::DataType;
 use datafusion::logical_expr::sqlparser::ast::{
-    ColumnDef, ColumnOption, ConstraintCharacteristics, CreateTable, ForeignKeyConstraint, Spanned, TableConstraint,
+    ColumnDef, ColumnOption, ConstraintCharacteristics, ConstraintReferenceMatchKind, CreateTable, DeferrableInitial,
+    ForeignKeyConstraint, ReferentialAction, Spanned, TableConstraint,
 };
 use futures::FutureExt;
 
@@ -58,7 +59,7 @@ pub(crate) fn take(create: &mut CreateTable) -> Vec<ForeignKeyConstraint> {
 pub(crate) fn elements(state: &ClusterState, table: &Table) -> Vec<String> {
     let lines = state.foreign_keys(table.id).map(|(name, key, target)| {
         let (name, columns, referenced) = (identifier(name), identifiers(&key.columns), identifiers(&key.referenced));
-        let (target, options) = (qualified(&target.name), key.clauses());
+        let (target, options) = (qualified(&target.name), key.clauses);
         let status = match (key.is_enforced, key.is_valid()) {
             (false, _) => " NOT ENFORCED",
             (true, false) => " /* not validated */",
@@ -69,18 +70,27 @@ pub(crate) fn elements(state: &ClusterState, table: &Table) -> Vec<String> {
     lines.collect()
 }
 
-fn options(key: &ForeignKeyConstraint) -> String {
-    let traits = key.characteristics.map(|mut traits| {
-        traits.enforced = None;
-        traits.to_string()
+fn clauses(key: &ForeignKeyConstraint) -> KeyClauses {
+    let action = |action: ReferentialAction| match action {
+        ReferentialAction::NoAction => KeyAction::NoAction,
+        ReferentialAction::Restrict => KeyAction::Restrict,
+        ReferentialAction::Cascade => KeyAction::Cascade,
+        ReferentialAction::SetNull => KeyAction::SetNull,
+        ReferentialAction::SetDefault => KeyAction::SetDefault,
+    };
+    let matching = key.match_kind.map(|kind| match kind {
+        ConstraintReferenceMatchKind::Simple => KeyMatch::Simple,
+        ConstraintReferenceMatchKind::Full => KeyMatch::Full,
+        ConstraintReferenceMatchKind::Partial => KeyMatch::Partial,
     });
-    let clauses = [
-        key.match_kind.map(|kind| kind.to_string()),
-        key.on_update.map(|action| format!("ON UPDATE {action}")),
-        key.on_delete.map(|action| format!("ON DELETE {action}")),
-        traits.filter(|traits| !traits.is_empty()),
-    ];
-    clauses.iter().flatten().flat_map(|clause| [" ", clause.as_str()]).collect()
+    let (on_update, on_delete) = (key.on_update.map(action), key.on_delete.map(action));
+    let clauses = KeyClauses { matching, on_update, on_delete, ..KeyClauses::default() };
+    with_deferral(clauses, key.characteristics.unwrap_or_default())
+}
+
+fn with_deferral(clauses: KeyClauses, traits: ConstraintCharacteristics) -> KeyClauses {
+    let is_initially_deferred = traits.initially.map(|when| when == DeferrableInitial::Deferred);
+    KeyClauses { is_deferrable: traits.deferrable, is_initially_deferred, ..clauses }
 }
 
 impl StatementContext {
@@ -121,8 +131,8 @@ impl StatementContext {
         }
         let name = declared.name.as_ref().map_or_else(|| default_name(&state, &table, &columns), folded);
         check_name(&name)?;
-        let key = ForeignKey { columns, table: target.id, referenced, options: options(declared), is_enforced };
-        let key = Some(key.with_validity(!not_valid));
+        let (clauses, is_not_valid) = (clauses(declared), not_valid);
+        let key = Some(ForeignKey { columns, table: target.id, referenced, clauses, is_not_valid, is_enforced });
         self.defer(Step::ForeignKey { table: table.id, name: name.clone(), key }).await.map_err(|error| {
             let own = wrong_column(&declared.columns, &table.schema.0);
             match own.or_else(|| wrong_column(&declared.referred_columns, &target.schema.0)) {
@@ -199,11 +209,11 @@ impl StatementContext {
                 if !key.is_enforced {
                     engine.request.notices.warn(format!("foreign key {name} is not enforced: no row is checked"));
                 }
-                if key.with_validity(true) != *key {
+                if key.is_not_valid {
                     // Writers enforce the key already, unless this transaction has changed it.
                     let is_committed = engine.node().state().link(id, name).is_some_and(|link| link.key == key);
                     let checked = if is_committed { Checked::StoredBefore } else { Checked::Stored };
-                    engine.replace_foreign_key(table, name, (name, key.with_validity(true))).await?;
+                    engine.replace_foreign_key(table, name, (name, key.validated())).await?;
                     engine.verify_key(id, name, checked).await?;
                 }
                 Ok::<u64, Error>(0)
@@ -222,16 +232,16 @@ impl StatementContext {
         mut traits: ConstraintCharacteristics,
     ) -> Result<()> {
         let (former, enforced) = (existing_key(state, table, name)?, traits.enforced.take());
-        let mut key = match enforced.is_some() && traits == ConstraintCharacteristics::default() {
-            true => former.clone(),
-            false => former.with_deferral(&traits.to_string()),
-        };
+        let mut key = former.clone();
+        if enforced.is_none() || traits != ConstraintCharacteristics::default() {
+            key.clauses = with_deferral(key.clauses, traits);
+        }
         key.is_enforced = enforced.unwrap_or(former.is_enforced);
         if former.is_enforced || !key.is_enforced {
             return self.replace_foreign_key(table, name, (name, key)).await;
         }
         self.check_may_enforce(state, table_of(state, key.table)?)?;
-        self.replace_foreign_key(table, name, (name, key.with_validity(true))).await?;
+        self.replace_foreign_key(table, name, (name, key.validated())).await?;
         self.verify_key(table.id, name, Checked::Stored).await
     }
 

@@ -118,7 +118,7 @@ impl ClusterState {
         self.last_changes.clear();
         self.unverify_sequences();
         // Tables may have come back from different moments.
-        self.invalidate_foreign_keys(|_| true);
+        self.invalidate_foreign_keys(|_, _| true);
         self.snapshots.last_epoch += LEASE_EPOCH_GAP;
         // Those that did not answer say so again when they are back.
         self.recovery.waiting.clear();

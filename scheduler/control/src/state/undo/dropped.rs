@@ -134,7 +134,8 @@ impl ClusterState {
         }
         let Some(table) = self.tables.get(&id).cloned() else { return };
         self.forget_relayout(id);
-        self.stop_enforcing(id);
+        // Until it comes back, writes of the tables that are linked with it are not checked.
+        self.invalidate_foreign_keys(|child, parent| (child == id) != (parent == id));
         let retention = self.undo_retention(&table);
         let is_kept = table.dataset.is_none() || table.is_sink() || (table.is_topic() && !table.is_in_memory());
         if retention.is_zero() || !is_kept || table.load.is_some() {
@@ -235,6 +236,7 @@ impl ClusterState {
         self.release_layout(id);
         if self.undo.dropped.remove(&id).is_some() {
             self.remove_table(id);
+            self.forget_foreign_keys(id);
         }
     }
 
@@ -287,6 +289,7 @@ impl ClusterState {
         self.tables.insert(id, Arc::new(table));
         self.keep_journals_as_backup(id);
         self.undo.dropped.remove(&id);
+        self.resume_foreign_keys(id);
         if let Some(security) = &dropped.security {
             self.revive_policies(&dropped.table.name, &name, security);
         }
