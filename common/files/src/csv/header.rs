@@ -64,8 +64,11 @@ pub(super) fn first_record(sample: &Sample) -> First {
     let (mut typed, mut recurring, mut apart) = (0, 0, 0);
     let (mut has_index, mut has_name, mut has_placeholder) = (false, false, false);
     let mut has_boolean = false;
+    // Of files that were concatenated.
+    let begins_file =
+        |row: &Record| row.fields == first.fields || row.fields.first().is_some_and(|own| own.starts_with('\u{feff}'));
     for (index, name) in first.fields.iter().map(|name| name.trim()).enumerate() {
-        let rows = sample.rest().iter().filter(|row| row.fields != first.fields);
+        let rows = sample.rest().iter().filter(|row| !begins_file(row));
         let values: Vec<&str> = rows.filter_map(|row| row.fields.get(index)).map(|value| value.trim()).collect();
         let kinds: Vec<Kind> = values.iter().filter_map(|value| kind(value)).collect();
         has_boolean |= is_boolean(name) && values.iter().filter(|value| is_boolean(value)).count() * 2 > kinds.len();

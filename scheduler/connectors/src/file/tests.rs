@@ -96,14 +96,14 @@ async fn files_and_their_directories_are_one_table() {
 }
 
 #[tokio::test]
-async fn an_empty_directory_value_is_null_only_where_it_is_no_string() {
+async fn an_empty_directory_value_is_an_empty_string() {
     let directory = tempfile::tempdir().unwrap();
     for (id, path) in ["s=/n=", "s=a/n=7", "s=__HIVE_DEFAULT_PARTITION__/n=8"].into_iter().enumerate() {
         std::fs::create_dir_all(directory.path().join(path)).unwrap();
         std::fs::write(directory.path().join(path).join("a.csv"), format!("id\n{id}\n")).unwrap();
     }
     let table = table(&source(&directory, "", &[])).await.unwrap();
-    for (filter, id) in [("s = ''", "0"), ("s IS NULL", "2"), ("n IS NULL", "0"), ("n + 1 = 8", "1")] {
+    for (filter, id) in [("s = ''", "0"), ("s IS NULL", "2"), ("n = ''", "0"), ("n = '7'", "1")] {
         assert_eq!(rows(Arc::clone(&table), &format!("SELECT id FROM t WHERE {filter}")).await, [id], "{filter}");
     }
 }
