@@ -180,6 +180,16 @@ impl Fixture {
         self.replay_of(self.release, transcript)
     }
 
+    /// Transcripts have plain inserts that replace rows. After finalize, they need the step that their error names.
+    fn as_upsert(&self, sql: &str, error: anyhow::Error) -> anyhow::Result<String> {
+        const OPTION: &str = " SET (on_conflict = 'replace')";
+        let text = format!("{error:#}");
+        let table = text.split_once(OPTION).and_then(|(before, _)| before.rsplit_once("ALTER TABLE "));
+        let Some((_, table)) = table else { return Err(error) };
+        self.sql(&format!("ALTER TABLE {table}{OPTION}"))?;
+        self.sql(sql)
+    }
+
     /// The same for a release whose tables this cluster has too. Its list of all tables is skipped.
     pub fn replay_of(&self, release: &str, transcript: &str) -> anyhow::Result<()> {
         let text = fs::read_to_string(stored_by(release, transcript))?;
@@ -189,7 +199,7 @@ impl Fixture {
             if release != self.release && sql.contains("system.tables") {
                 continue;
             }
-            let answer = self.sql(sql)?;
+            let answer = self.sql(sql).or_else(|error| self.as_upsert(sql, error))?;
             let expected = AS_JSON.iter().fold(expected.to_owned(), |text, (old, new)| text.replace(old, new));
             let (expected, found): (Vec<_>, Vec<_>) = (expected.lines().collect(), answer.lines().collect());
             let same = expected.iter().zip(&found).take_while(|(expected, found)| expected == found).count();
