@@ -70,7 +70,7 @@ fn intervals_survive_a_restart_compaction_a_restore_and_exports() {
             "CREATE TABLE x (i INTERVAL) PARTITION BY (i)",
             "CREATE TABLE x (i INTERVAL) CLUSTER BY (i)",
             "CREATE TABLE x (i INTERVAL) WITH (sort_columns = 'i')",
-            "CREATE INDEX x ON laps (i)",
+            "ALTER TABLE laps SET (indexes = 'i')",
         ] {
             fails(client.update(sql).await, "Interval")?;
         }
