@@ -187,7 +187,7 @@ impl Fixture {
         let table = text.split_once(OPTION).and_then(|(before, _)| before.rsplit_once("ALTER TABLE "));
         let Some((_, table)) = table else { return Err(error) };
         self.sql(&format!("ALTER TABLE {table}{OPTION}"))?;
-        self.sql(sql)
+        self.sql(sql).or_else(|error| self.as_upsert(sql, error))
     }
 
     /// The same for a release whose tables this cluster has too. Its list of all tables is skipped.

@@ -86,7 +86,7 @@ fn dropped_tables_and_former_versions_come_back_from_the_store_alone() {
 
         script(&client, &format!("RESTORE TABLE s.t TO VERSION 1 AS old; RESTORE TABLE s.t TO TIMESTAMP '{at}'"))
             .await?;
-        client.update("INSERT INTO s.old VALUES (1, 2)").await?;
+        client.update("INSERT OR REPLACE INTO s.old VALUES (1, 2)").await?;
         assert_eq!(text(&client, "SELECT count(*), sum(v) FROM s.old").await?, "100 101");
         assert_eq!(text(&client, "SELECT count(*), sum(w) FROM s.t").await?, "90 90");
         refused(&client, "RESTORE TABLE s.t TO TIMESTAMP now() - INTERVAL '1 hour'", NotFound).await?;
