@@ -67,6 +67,7 @@ async fn answer(socket: TcpStream, seen: &Mutex<Seen>, barrier: &Barrier) -> io:
                 return Ok(());
             }
         }
+        let link = if head.starts_with("GET /paged") { "link: </paged>; rel=next\r\n" } else { "" };
         {
             let mut seen = seen.lock();
             seen.heads.push(head);
@@ -77,7 +78,7 @@ async fn answer(socket: TcpStream, seen: &Mutex<Seen>, barrier: &Barrier) -> io:
         // A slow answer gives requests beyond a limit the time to arrive.
         sleep(Duration::from_millis(10)).await;
         seen.lock().unanswered -= 1;
-        socket.write_all(b"HTTP/1.1 200 OK\r\nlink: </>; rel=next\r\ncontent-length: 6\r\n\r\n[1, 2]").await?;
+        socket.write_all(format!("HTTP/1.1 200 OK\r\n{link}content-length: 6\r\n\r\n[1, 2]").as_bytes()).await?;
     }
 }
 
@@ -166,7 +167,7 @@ async fn a_scan_sends_as_many_requests_at_once_as_it_may() {
 
 #[tokio::test]
 async fn an_api_of_an_earlier_release_keeps_its_definition_and_follows_links() {
-    let stored = remote(&serve(1).await.0, &[]);
+    let stored = remote(&format!("{}/paged", serve(1).await.0), &[]);
     let (mut applied, mut new) = (stored.clone(), stored.clone());
     pagination::set_default(&mut applied, Some(&stored));
     pagination::set_default(&mut new, None);
