@@ -57,7 +57,6 @@ use crate::{
     results_cache::ResultsCache,
     snapshot::Publisher,
     spool,
-    statements::constraints::linked_writes::KeyWork,
     temporary::TemporarySchemas,
     working_columns::WorkingColumns,
     write::{
@@ -65,6 +64,7 @@ use crate::{
         draws::Draws,
         foreign_keys::checks_of,
         held::Held,
+        key_work::KeyWork,
         load::{Begun, TableLoad},
         pushes::Pushes,
         replaced::replaced,

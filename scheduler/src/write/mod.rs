@@ -25,6 +25,7 @@ mod growing;
 pub(crate) mod held;
 pub(crate) mod journal_uploads;
 pub(crate) mod key_rule;
+pub(crate) mod key_work;
 pub(crate) mod keys;
 pub(crate) mod labels;
 mod literal;

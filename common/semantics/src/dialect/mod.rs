@@ -2,7 +2,6 @@
 //!
 //! Unlike the [workarounds](crate::workarounds), most of this outlasts an upgrade of the library.
 pub mod binary_names;
-pub mod conversions;
 pub(crate) mod decimal_to_double;
 pub mod floats;
 pub(crate) mod number_template;
@@ -24,7 +23,6 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     let mut all = [floats::functions(), time::functions(), functions::functions(), spellings::functions()].concat();
     all.push(decimal_to_double::function());
     all.extend(text_forms::functions());
-    all.extend(conversions::functions());
     all
 }
 

@@ -52,7 +52,7 @@ pub fn typed_for(
 ) -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
     vec![
         Arc::new(EachNode("ancho_casts_of_json", super::json::casts::analyze)),
-        Arc::new(EachNode("ancho_conversions", dialect::conversions::analyze)),
+        Arc::new(EachNode("ancho_conversions", super::casts::analyze)),
         Arc::new(EachNode("ancho_normalize_strings", dialect::spellings::analyze)),
         Arc::new(EachNode("exact_timestamp_comparisons", dialect::time::comparisons::analyze)),
         Arc::new(EachNode("ancho_local_sums", dialect::time::local_sums::analyze)),

@@ -8,12 +8,13 @@ use ancho_core::{
     postgres::{Base, PgType},
 };
 use ancho_semantics::{
-    dialect::{
-        binary_names::BinaryNames,
-        conversions::{self, without_rounding},
-    },
+    dialect::binary_names::BinaryNames,
     exact::named_cast::named_cast,
-    functions::{dates::rounded_to, json},
+    functions::{
+        casts::{self, without_rounding},
+        dates::rounded_to,
+        json,
+    },
     workarounds::float_precision::FloatPrecision,
 };
 use arrow::datatypes::{
@@ -197,7 +198,7 @@ impl Binder<'_> {
             check_assignment(&from, &to)?;
             *value = prepared(self.dialect, std::mem::take(value), &to, scope.schema)?;
             if may_round && (from.is_numeric() || from.is_null()) {
-                *value = conversions::converted(std::mem::take(value), &to)?;
+                *value = casts::converted(std::mem::take(value), &to)?;
             }
         }
         self.adapted(arrow_cast.call(values), scope)

@@ -5,7 +5,7 @@ use ancho_core::{
     expressions::compares,
     schema::item_of,
 };
-use ancho_semantics::dialect::conversions::any_leaves;
+use ancho_semantics::functions::casts::any_leaves;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::DFSchema,

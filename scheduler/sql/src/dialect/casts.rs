@@ -7,8 +7,11 @@ use ancho_core::{
     postgres::{Base, PgType},
 };
 use ancho_semantics::{
-    dialect::{conversions::without_rounding, time::infinite_functions::Operation},
-    functions::postgresql::{Function, without_offset},
+    dialect::time::infinite_functions::Operation,
+    functions::{
+        casts::without_rounding,
+        postgresql::{Function, without_offset},
+    },
 };
 use arrow::datatypes::{DataType, FieldRef, TimeUnit};
 use datafusion::{

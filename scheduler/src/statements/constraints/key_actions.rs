@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, KeyAction, Link, Table};
 use ancho_core::{
-    error::{Condition, Error, Result},
+    error::{Error, Result},
     ids::TableId,
     row_ids,
 };
@@ -23,7 +23,7 @@ use datafusion::{
 };
 use futures::{FutureExt, future::BoxFuture};
 
-use super::{defaults, linked_writes::KeyWork, validate::table_of};
+use super::{defaults, validate::table_of};
 use crate::{
     context::StatementContext,
     statements::dml::run::hold,
@@ -33,33 +33,9 @@ use crate::{
             Checked, aliased, among, concatenated, equal_to_key, first_of, key_name, plan_of, scan, violation,
         },
         in_columns,
+        key_work::{KeyWork, LostKeys},
     },
 };
-
-/// Keys that reference each other can pass an update around forever.
-const MAX_UPDATES: usize = 1000;
-
-/// The values of a foreign key that one write has taken from the parent.
-#[derive(Debug)]
-pub(super) struct LostKeys {
-    child: TableId,
-    name: String,
-    is_update: bool,
-    /// The former values, and after an update the new ones.
-    values: RecordBatch,
-}
-
-impl LostKeys {
-    pub(super) fn count_update(&self, updates: &mut usize) -> Result<()> {
-        *updates += usize::from(self.is_update);
-        if *updates <= MAX_UPDATES {
-            return Ok(());
-        }
-        let text =
-            format!("an update of foreign key {} has cascaded {MAX_UPDATES} times; the keys form a cycle", self.name);
-        Err(Error::invalid(text).with(Condition::TooComplex))
-    }
-}
 
 /// The columns whose values the actions need when a row of a table is deleted.
 pub(crate) fn needed_on_delete(state: &ClusterState, table: TableId) -> Vec<String> {

@@ -1,9 +1,6 @@
 //! Writes of tables that enforced foreign keys link. Each runs in a transaction: its rows are staged, then the actions of
 //! the keys are, and then the keys are checked.
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use ancho_control::{
     placement::growth,
@@ -18,26 +15,18 @@ use ancho_planner::{
 };
 use datafusion::{execution::SendableRecordBatchStream, logical_expr::LogicalPlan};
 use futures::{FutureExt, future::BoxFuture};
-use parking_lot::Mutex;
 
-use super::key_actions::LostKeys;
 use crate::{
     context::StatementContext,
     write::{
         WriteKind,
         draws::Draws,
         foreign_keys::{KeyCheck, checks_of},
+        key_work::KeyWork,
         serializable::Reads,
         transaction::{Transaction, given_up},
     },
 };
-
-/// What the writes of a statement leave to do at its end.
-#[derive(Debug, Default)]
-pub(crate) struct KeyWork {
-    actions: Mutex<VecDeque<LostKeys>>,
-    checks: Mutex<BTreeSet<KeyCheck>>,
-}
 
 impl StatementContext {
     /// [`write_rows`](Self::write_rows), for a write that needs checks.

@@ -56,7 +56,8 @@ pub(super) fn revised(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
 
 /// What queries refuse, or compute by another function.
 fn refused(part: &Expr, schema: &DFSchema) -> Option<&'static str> {
-    let has_fraction = |format: &Expr| format.as_literal().is_some_and(|format| format.to_string().contains("%f"));
+    let has_fraction =
+        |format: &Expr| format.as_literal().and_then(|own| own.try_as_str()?).is_some_and(|own| own.contains("%f"));
     match part {
         Expr::BinaryExpr(pair) if pair.op == Operator::BitwiseXor => Some("the operator ^"),
         Expr::BinaryExpr(pair) if compares(pair.op) => {

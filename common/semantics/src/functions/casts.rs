@@ -26,10 +26,8 @@ use datafusion::{
     },
 };
 
-use crate::{
-    functions::{json, postgresql::Function},
-    udf::Udf,
-};
+use super::{json, postgresql::Function};
+use crate::udf::Udf;
 
 type Half = <Float16Type as ArrowPrimitiveType>::Native;
 
