@@ -1,10 +1,17 @@
 //! What the statement of a request needs, kept so that each attempt checks it on the state that it reads.
 use std::collections::BTreeSet;
 
-use ancho_control::state::{Access, ClusterState, Owned, Privilege, TableName, functions::Signature};
-use ancho_core::{alter::visible, dialect::SqlDialect, error::Result, identity::Role};
+use ancho_control::state::{Access, ClusterState, Owned, Privilege, Table, TableName, functions::Signature};
+use ancho_core::{alter::visible, dialect::SqlDialect, error::Result, identity::Role, release::ClusterVersion};
 use ancho_frontend::request::{Principal, RequestContext};
 use ancho_planner::catalog::policies::Action;
+
+/// Whether a client's plain insert may replace stored rows, and so needs `UPDATE` too.
+pub(crate) fn replaces(state: &ClusterState, table: &Table, dialect: SqlDialect) -> bool {
+    let version = state.cluster_version();
+    // Until finalize, as in the last release, whose schedulers serve the same tables.
+    table.replaces_rows(version) == Some(true) && (version >= ClusterVersion::V5 || !dialect.is_postgresql())
+}
 
 /// The role of this name, if it is read, write or admin.
 pub(crate) fn built_in_role(name: &str) -> Option<Role> {
@@ -237,7 +244,7 @@ impl Need {
             Self::Upsert(name) => match state.table(name) {
                 // A source may hold a row that the table lacks.
                 Some(table)
-                    if crate::write::key_rule::replaces(state, table, dialect)
+                    if replaces(state, table, dialect)
                         || (table.writes().reach_source()
                             && table.replaces_rows(state.cluster_version()).is_some()) =>
                 {

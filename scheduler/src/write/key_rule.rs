@@ -12,22 +12,16 @@ use ancho_core::{
 use ancho_exec::plan::changes::KeyRule;
 
 use super::WriteKind;
+pub(crate) use crate::permit::replaces;
 
 /// The rule for a client's rows. `None` if the table enforces no key.
 pub(crate) fn of(state: &ClusterState, table: &Table, dialect: SqlDialect) -> Option<KeyRule> {
-    let version = state.cluster_version();
-    Some(match table.replaces_rows(version)? {
+    table.replaces_rows(state.cluster_version())?;
+    Some(match replaces(state, table, dialect) {
         false => KeyRule::Unique,
-        // As the last release, whose schedulers serve the same tables.
-        true if version < ClusterVersion::V5 && dialect.is_postgresql() => KeyRule::Unique,
         true if table.params.contains_key(ON_CONFLICT) && table.params.contains_key(TIME_COLUMN) => KeyRule::Newest,
         true => KeyRule::LastArrival,
     })
-}
-
-/// Whether a client's new row may take the place of a stored one.
-pub(crate) fn replaces(state: &ClusterState, table: &Table, dialect: SqlDialect) -> bool {
-    of(state, table, dialect).is_some_and(|rule| rule != KeyRule::Unique)
 }
 
 /// Completes the options that a client gives: whoever names a version column asks for upserts.
