@@ -85,8 +85,9 @@ fn an_idle_reader_goes_on_unless_its_tables_have_changed() {
         calm.update("INSERT INTO calm VALUES (2)").await?;
         calm.commit().await?;
         ensure!(number(&client, "SELECT count(*) FROM calm").await? == 2);
-        for advice in ["rollback()", "autocommit"] {
-            refused(busy.query("SELECT count(*) FROM busy").await.map(drop), ErrorKind::Conflict, advice)?;
+        for kind in [ErrorKind::Conflict, ErrorKind::Invalid] {
+            let advice = "call rollback(), or connect with autocommit";
+            refused(busy.query("SELECT count(*) FROM busy").await.map(drop), kind, advice)?;
         }
         busy.roll_back().await?;
         done.commit().await?;
