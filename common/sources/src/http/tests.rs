@@ -38,7 +38,7 @@ struct Seen {
     heads: Vec<String>,
 }
 
-/// The URL of a server that answers `[1, 2]`, with a link to a next page, whenever `together` requests are waiting.
+/// The URL of a server that answers `[1, 2]` whenever `together` requests are waiting. `/paged` links to itself.
 async fn serve(together: usize) -> (String, Arc<Mutex<Seen>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
