@@ -123,7 +123,8 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     all.extend([to_number::function(), series::function(), width_bucket::function()]);
     all.extend([view_state::row_hash(), view_state::average()]);
     all.extend(angles::functions());
-    all.extend([casts::functions(), enums::functions()].concat());
+    all.extend(casts::functions());
+    all.extend(enums::functions());
     all.extend([bitwise::functions(), bytes::functions(), conversions::functions(), epochs::functions()].concat());
     all.extend([time_bucket::function(), try_to_number::function()]);
     all.extend(marker::Marker::ALL.map(marker::Marker::function));
