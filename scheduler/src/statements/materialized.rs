@@ -5,6 +5,7 @@ use ancho_control::state::{ClusterState, Command, DropBehavior, Table, TableName
 use ancho_core::{
     error::{Condition, Error, Result},
     ids::TableId,
+    release::ClusterVersion,
     spec::{
         DatasetSpec,
         query::{QueryOwner, StoredQuery},
@@ -224,7 +225,7 @@ async fn definition(
         let query = StoredQuery { options: ddl::options(some.to_vec())?, ..query.clone() };
         DatasetSpec::materialized_view(view.name.to_string(), &query)
     })?;
-    spec.settle_sql(&[], super::stored_sql::may_name_release(state))?;
+    spec.settle_sql(&[], state.cluster_version() >= ClusterVersion::V5)?;
     engine.request.notices.add_all(&warnings);
     Ok(spec)
 }

@@ -36,7 +36,10 @@ impl<'a> Place<'a> {
     pub(crate) fn storable(self, session: &'a SessionState, sql: String) -> BoxFuture<'a, Result<String>> {
         Box::pin(async move {
             let topology = session.config().get_extension::<Topology>();
-            let Some(topology) = topology.filter(|topology| !may_name_release(&topology.state)) else { return Ok(sql) };
+            let Some(topology) = topology.filter(|topology| topology.state.cluster_version() < ClusterVersion::V5)
+            else {
+                return Ok(sql);
+            };
             let former = SqlDialect::shown(&sql).into_owned();
             if SqlDialect::names_release(&former) || (former != sql && self.differs(session, &former, &sql).await) {
                 require_release(&topology.state)?;
@@ -84,10 +87,6 @@ impl<'a> Place<'a> {
             }
         })
     }
-}
-
-pub(crate) fn may_name_release(state: &ClusterState) -> bool {
-    state.cluster_version() >= ClusterVersion::V5
 }
 
 fn require_release(state: &ClusterState) -> Result<()> {

@@ -148,7 +148,7 @@ async fn a_repeated_header_is_no_row() {
         ("\u{feff}town,n\r\nUlm,1\r\n\u{feff}town,n\nPisa,2\nBonn,3\ntown,n", table, "line 3 and 1 more"),
         ("\"town\";\"n\"\nUlm;1\n\n\"town\";\"n\"\nPisa;2\nBonn;3\n", table, "line 4 repeats"),
         (",n\n0,5\n,n\n0,6\n", "column_1|n / 0|5 / 0|6", "line 3 repeats"),
-        ("k,v\n\"a\nk,v\nb\",1\nk,vv\n", "k|v / a\nk,v\nb|1 / k|vv", ""),
+        ("k,v\n\"a\nk,v\nb\",1\nc,2\nk,vv\n", "k|v / a\nk,v\nb|1 / c|2 / k|vv", ""),
         ("word\na\nword\n", "word / a / word", ""),
     ])
     .await;

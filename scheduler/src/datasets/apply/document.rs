@@ -14,7 +14,6 @@ use super::Applier;
 use crate::{
     datasets::{self, column_types, comparisons, local_writes, queries},
     snapshot,
-    statements::stored_sql::may_name_release,
 };
 
 impl Applier<'_> {
@@ -109,7 +108,7 @@ fn settle_sql(state: &ClusterState, spec: &mut DatasetSpec) -> Result<()> {
     let former = state.table(&name).and_then(|table| table.dataset.as_ref()?.spec().ok());
     let mut kept = former.map(|former| former.stored_sql()).unwrap_or_default();
     kept.extend(state.view(&name).map(|view| view.sql.clone()));
-    spec.settle_sql(&kept, may_name_release(state))
+    spec.settle_sql(&kept, state.cluster_version() >= ClusterVersion::V5)
 }
 
 /// Records that the header of CSV files is detected, unless the spec states it. A dataset that takes the first line of

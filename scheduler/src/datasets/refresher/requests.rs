@@ -10,6 +10,7 @@ use ancho_control::{
 use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
+    release::ClusterVersion,
     spec::{DatasetSpec, RefreshSql},
 };
 use ancho_planner::options::PlanOptions;
@@ -107,7 +108,7 @@ pub(crate) async fn override_sql(engine: &StatementContext, name: &str, sql: Str
         )));
     }
     let mut patched = spec.with_refresh_sql(&sql)?;
-    patched.settle_sql(&spec.stored_sql(), crate::statements::stored_sql::may_name_release(&state))?;
+    patched.settle_sql(&spec.stored_sql(), state.cluster_version() >= ClusterVersion::V5)?;
     let sql = patched.refresh_sql().unwrap_or_default().to_owned();
     let table = state.table(&TableName::of_dataset(name));
     if spec.appends() && table.is_some_and(|table| !was_never_loaded(table) && reselects(&state, table, &patched, None))
