@@ -56,22 +56,19 @@ pub(crate) fn of_column(table: &Table, index: usize) -> Result<SqlExpr> {
 /// A default for the place of the keyword `DEFAULT`. Its own dialect decides how it becomes an integer or a list.
 pub(crate) fn for_keyword(column: &Field, sql: &str) -> String {
     let (dialect, written) = SqlDialect::of_stored(sql);
-    let cast_to = |to: &DataType| match sql_type(to) {
-        Some(to) => dialect.expression(&format!("CAST(({written}) AS {to})")),
-        None => text::isolated(sql),
-    };
     match column.data_type() {
         integer if integer.is_integer() && written.parse::<i64>().is_err() => {
             dialect.expression(&format!("ancho_assign(({written}), '{integer}')"))
         }
         // Only a default that 0.3.0 stored can be such a number.
         time if time.is_temporal() && written.parse::<i64>().is_ok() => format!("arrow_cast({written}, '{time}')"),
-        list @ DataType::List(_) if written.starts_with('\'') => cast_to(list),
-        // 0.3.0 converted a string with an offset to UTC.
+        list @ DataType::List(_) if written.starts_with('\'') => sql_type(list)
+            .map_or_else(|| text::isolated(sql), |list| dialect.expression(&format!("CAST(({written}) AS {list})"))),
+        // 0.3.0 converted a string with an offset to UTC. The insert would take a plain cast for its own, and drop the offset.
         local @ (DataType::Date32 | DataType::Timestamp(_, None))
-            if dialect.is_former() && written.starts_with('\'') =>
+            if dialect == SqlDialect::FormerAncho && written.trim_start_matches("CAST(").starts_with('\'') =>
         {
-            cast_to(local)
+            format!("arrow_cast({}, '{local}')", text::isolated(sql))
         }
         _ => text::isolated(sql),
     }
