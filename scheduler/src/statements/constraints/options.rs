@@ -44,7 +44,6 @@ impl Declarations {
         let name = folded(&column.name);
         let sources = |all: &Self| all.defaults.len() + all.identities.len() + all.expressions.len();
         let (sources_before, identities_before) = (sources(self), self.identities.len());
-        let is_key = column.options.iter().any(|option| matches!(option.option, ColumnOption::PrimaryKey(_)));
         if matches!(column.data_type, DataType::Float(ExactNumberInfo::PrecisionAndScale(..))) {
             let text = format!("column {name}: {} is not supported; write DECIMAL(p, s), or FLOAT", column.data_type);
             return Err(Error::unsupported(text));
@@ -54,7 +53,7 @@ impl Declarations {
             self.identities.push((name.clone(), Identity::new(IdentityKind::Serial)));
         }
         for option in mem::take(&mut column.options) {
-            self.take_option(&name, &option, is_key)?;
+            self.take_option(&name, &option)?;
             if matches!(option.option, ColumnOption::Null | ColumnOption::NotNull | ColumnOption::PrimaryKey(_)) {
                 column.options.push(option);
             }
@@ -74,7 +73,7 @@ impl Declarations {
         Ok(())
     }
 
-    fn take_option(&mut self, column: &str, given: &ColumnOptionDef, is_key: bool) -> Result<()> {
+    fn take_option(&mut self, column: &str, given: &ColumnOptionDef) -> Result<()> {
         let (option, name, own) = (&given.option, given.name.as_ref().map(folded), column.to_owned());
         let refused =
             |hint: &str| Err(Error::unsupported(format!("column {column}: {option} is not supported; {hint}")));
@@ -143,12 +142,14 @@ impl Declarations {
                 note(format!("{option} on column {column}"));
             }
             // This is what happens anyway.
-            ColumnOption::OnConflict(action) if *action == if is_key { Keyword::REPLACE } else { Keyword::ABORT } => {}
+            ColumnOption::OnConflict(Keyword::ABORT) => {}
             // The statement fails in any case.
-            ColumnOption::OnConflict(Keyword::FAIL | Keyword::ROLLBACK) if !is_key => {
+            ColumnOption::OnConflict(Keyword::FAIL | Keyword::ROLLBACK) => {
                 note(format!("{option} on column {column}"));
             }
-            ColumnOption::OnConflict(_) => return refused("write ON CONFLICT in the INSERT"),
+            ColumnOption::OnConflict(_) => {
+                return refused("write ON CONFLICT in the INSERT, or for a primary key WITH (on_conflict = 'replace')");
+            }
             ColumnOption::OnUpdate(_) => return refused("set the column in the UPDATE"),
             ColumnOption::ForeignKey(_) => return refused("write a FOREIGN KEY constraint"),
             ColumnOption::Materialized(_) | ColumnOption::Alias(_) | ColumnOption::Ephemeral(_) => {
@@ -199,6 +200,7 @@ mod tests {
             ("EPHEMERAL 1", Some("0A000")),
             ("INVISIBLE", Some("0A000")),
             ("UNIQUE ON CONFLICT IGNORE", Some("0A000")),
+            ("PRIMARY KEY ON CONFLICT REPLACE", Some("0A000")),
             ("DEFAULT 1 AUTO_INCREMENT", Some("42601")),
             ("GENERATED ALWAYS AS (1) STORED DEFAULT 1", Some("42601")),
             ("GENERATED ALWAYS AS IDENTITY (START 1.5)", Some("42601")),
