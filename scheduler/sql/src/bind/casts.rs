@@ -37,11 +37,11 @@ use super::{
     expr::argument,
     literals::quoted_long_number,
     scope::Scope,
-    time_checks::check_assignment,
     types::SqlType,
 };
 use crate::{
     ast::{catalog_forms::CatalogTypes, shorthands::is_try, time_forms},
+    dialect::time_casts::check_assignment,
     dialect::{
         assigned,
         numbers::{text_of, type_of},

@@ -42,13 +42,13 @@ mod sought;
 mod statement;
 mod subqueries;
 mod table_functions;
-pub(crate) mod time_checks;
+mod time_checks;
 mod types;
 mod unnest;
 mod uuid_lists;
 mod values;
 mod window;
-pub(crate) mod zones;
+mod zones;
 
 use std::{
     collections::{HashMap, HashSet, hash_map::Entry},

@@ -23,9 +23,10 @@ use super::{
     error::{At, Result, invalid, unsupported},
     query::Role,
     scope::{Relation, of_names, project, table_name},
-    time_checks::check_assignment,
 };
-use crate::{dialect::input_order, logical::text_types, on_demand::plan_in_datafusion};
+use crate::{
+    dialect::input_order, dialect::time_casts::check_assignment, logical::text_types, on_demand::plan_in_datafusion,
+};
 
 /// What is special about the rows of an `INSERT`.
 #[derive(Debug, Clone, Copy, Default)]

@@ -5,7 +5,6 @@ use ancho_core::{
     expressions::compares,
     schema::item_of,
 };
-use ancho_semantics::functions::casts::any_leaves;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::DFSchema,
@@ -19,10 +18,7 @@ use super::{
     Binder,
     lists::{Operand, operand},
 };
-use crate::dialect::numbers::type_of;
-
-const REMEDY: &str = "quote a date, as in '2024-06-01', or convert the number, as by to_timestamp(seconds), CAST(days AS DATE) or \
-                      n * INTERVAL '1 second'";
+use crate::dialect::{numbers::type_of, time_casts::REMEDY};
 
 impl Binder<'_> {
     /// Checks the values that meet in the topmost operator.
@@ -85,22 +81,4 @@ impl Binder<'_> {
         let message = format!("{} and {} have no common type; {REMEDY}", type_name(&time), type_name(&number));
         Err(Error::invalid(message).with(condition))
     }
-}
-
-/// Checks the type of a value for a column. A difference of timestamps may be stored as a number.
-///
-/// # Errors
-/// One is a number and the other a date or time.
-pub(crate) fn check_assignment(from: &DataType, to: &DataType) -> Result<()> {
-    let remedy = if any_leaves(from, to, |from, to| from.is_numeric() && to.is_temporal()) {
-        REMEDY
-    } else if any_leaves(from, to, |from, to| {
-        to.is_numeric() && from.is_temporal() && !matches!(from, DataType::Duration(_))
-    }) {
-        "convert it, as by extract(epoch FROM …) or a cast"
-    } else {
-        return Ok(());
-    };
-    let message = format!("{} is given where {} is needed; {remedy}", type_name(from), type_name(to));
-    Err(Error::invalid(message).with(Condition::TypeMismatch))
 }

@@ -23,9 +23,11 @@ use super::{
     literals::{Numbers, is_float, quoted_long_number},
     query::Role,
     scope::{Relation, Scope},
-    time_checks::check_assignment,
 };
-use crate::dialect::numbers::{text_of, type_of, unconstrained};
+use crate::{
+    dialect::numbers::{text_of, type_of, unconstrained},
+    dialect::time_casts::check_assignment,
+};
 
 impl Binder<'_> {
     pub(super) fn values(&mut self, list: &ast::Values, role: Role<'_>, outer: Option<&Scope<'_>>) -> Result<Relation> {

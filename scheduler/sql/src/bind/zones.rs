@@ -10,7 +10,6 @@ use ancho_core::{
         offsets::changing_zone,
         written_dates::abbreviated_zone,
     },
-    dialect::SqlDialect,
     expressions::compares,
 };
 use ancho_semantics::dialect::time::{offsets, untyped, zones};
@@ -28,7 +27,10 @@ use super::{
 };
 use crate::{
     ast::{shorthands::literal, templates::filled},
-    dialect::numbers::{text_of, type_of},
+    dialect::{
+        numbers::{text_of, type_of},
+        time_casts::{is_local, read_as},
+    },
     syntax::{function_name, plain_arguments, string},
 };
 
@@ -206,42 +208,6 @@ fn is_fixed(zone: &Expr) -> bool {
         }),
         _ => false,
     }
-}
-
-fn is_local(data_type: &DataType) -> bool {
-    matches!(data_type, DataType::Date32 | DataType::Timestamp(_, None))
-}
-
-/// The operand of a cast, without an offset that the type ignores.
-fn read_as(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
-    let has_offsets = match to {
-        DataType::List(item) if is_local(item.data_type()) => match type_of(&value, schema) {
-            DataType::List(own) => own.data_type().is_string(),
-            // The text of a list of one dimension.
-            _ if text_of(&value).is_some_and(|text| text.contains(':') && text.matches(['{', '[']).count() == 1) => {
-                return offsets::as_local(cast(value, DataType::new_list(DataType::Utf8View, true)));
-            }
-            _ => false,
-        },
-        // PostgreSQL's dialect has its own rules for a string.
-        other => is_local(other) && !dialect.is_postgresql() && type_of(&value, schema).is_string(),
-    };
-    if has_offsets { offsets::as_local(value) } else { value }
-}
-
-/// The same for a value that is stored in a column, which may be a column with another zone than the session's.
-pub(crate) fn assignable(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
-    if dialect.is_former() {
-        return value;
-    }
-    if matches!((&value, to), (Expr::Column(_), DataType::Date32 | DataType::Time64(_)))
-        && let DataType::Timestamp(unit, zone) = type_of(&value, schema)
-        && !is_utc(zone.as_deref())
-    {
-        // The analyzer makes that the local time of the session.
-        return cast(value, DataType::Timestamp(unit, None));
-    }
-    read_as(dialect, value, to, schema)
 }
 
 /// Drops the offsets of strings that take the type of a date or a local time beside them.

@@ -23,9 +23,10 @@ use datafusion::{
 use super::{
     arrays,
     numbers::{WHOLE, replace, text_of, type_of, with_scale, without_exponent},
+    time_casts::{assignable, check_assignment},
     times,
 };
-use crate::{bind::time_checks::check_assignment, logical::text_types::declared::of_cast};
+use crate::logical::text_types::declared::of_cast;
 
 /// The value in a form that the engine casts to `to` as PostgreSQL would cast the value itself.
 pub(super) fn converted(value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
@@ -169,7 +170,7 @@ pub(super) fn attempted(TryCast { mut expr, field }: TryCast, schema: &DFSchema)
 
 /// The value in a form whose plain cast to `to` is what a dialect stores in such a column.
 pub(crate) fn prepared(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Result<Expr> {
-    let value = crate::bind::zones::assignable(dialect, value, to, schema);
+    let value = assignable(dialect, value, to, schema);
     Ok(if dialect.is_postgresql() { converted(value, to, schema) } else { value })
 }
 

@@ -25,6 +25,7 @@ pub(crate) mod refusals;
 pub(crate) mod relations;
 pub(crate) mod spellings;
 mod texts;
+pub(crate) mod time_casts;
 mod times;
 pub(crate) mod typed;
 

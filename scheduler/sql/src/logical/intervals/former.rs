@@ -11,18 +11,17 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     },
     error::Result,
-    logical_expr::{Aggregate, Distinct, Expr, LogicalPlan, WindowFrameBound, WindowFrameUnits},
+    logical_expr::{Aggregate, Distinct, Expr, ExprSchemable, LogicalPlan, WindowFrameBound, WindowFrameUnits},
 };
 
 use super::returns_intervals;
-use crate::dialect::numbers;
 
 /// The type of a value, unless it is marked.
 pub(super) fn type_of(value: &Expr, schema: &DFSchema) -> DataType {
     match value {
         Expr::Alias(alias) => type_of(&alias.expr, schema),
         Expr::ScalarFunction(call) if call.name() == BY_FIELDS => DataType::Null,
-        other => numbers::type_of(other, schema),
+        other => other.get_type(schema).unwrap_or(DataType::Null),
     }
 }
 
