@@ -41,12 +41,12 @@ use super::{
 };
 use crate::{
     ast::{catalog_forms::CatalogTypes, shorthands::is_try, time_forms},
-    dialect::time_casts::check_assignment,
     dialect::{
         assigned,
         numbers::{text_of, type_of},
         operators::type_parameter,
         prepared, refusals, spellings,
+        time_casts::check_assignment,
     },
     logical::text_types::declared::cast_label,
     syntax,

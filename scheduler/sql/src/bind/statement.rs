@@ -25,7 +25,9 @@ use super::{
     scope::{Relation, of_names, project, table_name},
 };
 use crate::{
-    dialect::input_order, dialect::time_casts::check_assignment, logical::text_types, on_demand::plan_in_datafusion,
+    dialect::{input_order, time_casts::check_assignment},
+    logical::text_types,
+    on_demand::plan_in_datafusion,
 };
 
 /// What is special about the rows of an `INSERT`.

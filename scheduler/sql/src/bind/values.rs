@@ -24,9 +24,9 @@ use super::{
     query::Role,
     scope::{Relation, Scope},
 };
-use crate::{
-    dialect::numbers::{text_of, type_of, unconstrained},
-    dialect::time_casts::check_assignment,
+use crate::dialect::{
+    numbers::{text_of, type_of, unconstrained},
+    time_casts::check_assignment,
 };
 
 impl Binder<'_> {
