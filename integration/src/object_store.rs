@@ -42,7 +42,7 @@ impl S3Server {
     /// Starts it and waits until the bucket takes objects.
     ///
     /// # Errors
-    /// The package cannot be installed, or the server does not come up within a minute.
+    /// The package cannot be installed, or the server twice does not come up within a minute.
     pub async fn start() -> anyhow::Result<Self> {
         Self::start_with(true).await
     }
@@ -53,10 +53,18 @@ impl S3Server {
     /// As [`start`](Self::start).
     pub async fn start_with(signatures: bool) -> anyhow::Result<Self> {
         let binary = tokio::task::spawn_blocking(s3::install).await??;
+        // A start that has stalled is replaced, in a new directory and at new ports.
+        match Self::start_once(&binary, signatures).await {
+            Err(first) => Self::start_once(&binary, signatures).await.with_context(|| format!("after {first:#}")),
+            started => started,
+        }
+    }
+
+    async fn start_once(binary: &Path, signatures: bool) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("ancho-s3-").tempdir().context("make a folder for the server")?;
         let log = dir.path().join("weed.log");
         let port = free_port()?;
-        let mut command = s3::command(&binary, dir.path(), Self::BUCKET, port, free_port)?;
+        let mut command = s3::command(binary, dir.path(), Self::BUCKET, port, free_port)?;
         if signatures {
             command.env("AWS_ACCESS_KEY_ID", Self::KEY).env("AWS_SECRET_ACCESS_KEY", Self::SECRET);
         }
