@@ -155,7 +155,7 @@ pub(super) async fn new_rows(
 }
 
 /// Whether the source's rows are in files. A database or a query does not tell which rows it has gained.
-fn has_files(spec: &DatasetSpec) -> bool {
+pub(super) fn has_files(spec: &DatasetSpec) -> bool {
     let lakes = [RemoteKind::Databricks, RemoteKind::DeltaLake, RemoteKind::Iceberg];
     spec.source.remote_table().is_none_or(|remote| lakes.contains(&remote.kind))
 }
@@ -165,14 +165,11 @@ fn time_of(spec: &DatasetSpec, table: &Table) -> Result<TimeColumn> {
     TimeColumn::of(&table.schema.0, TIME_COLUMN, column, spec.refresh().time_format)
 }
 
-/// From when on the source is read again; `None` for all of it. `read` is the source's commit that the last append
-/// saw or, for files, the time up to which it has read them all.
-pub(super) async fn start(
+/// The newest stored time, less the overlap.
+pub(super) async fn watermark(
     attempt: &Attempt,
     spec: &DatasetSpec,
     table: &Arc<Table>,
-    source: &Source,
-    read: Option<i64>,
 ) -> PlanResult<Option<Position>> {
     // After an accepted loss rows of any time may be missing.
     let Some(refreshed_ms) = table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms) else {
@@ -181,8 +178,21 @@ pub(super) async fn start(
     let time = time_of(spec, table)?;
     let overlap = spec.acceleration.refresh_append_overlap.as_deref().and_then(duration::parse);
     let newest = newest_past(attempt, table, &time, refreshed_ms).await?;
-    let since = newest.map(|newest| newest.minus(overlap.unwrap_or_default()));
-    let Some(since) = since else { return Ok(None) };
+    Ok(newest.map(|newest| newest.minus(overlap.unwrap_or_default())))
+}
+
+/// From when on the source is read again; `None` for all of it. `read` is the source's commit that the last append
+/// saw or, for files, the time up to which it has read them all.
+pub(super) async fn start(
+    attempt: &Attempt,
+    spec: &DatasetSpec,
+    table: &Table,
+    source: &Source,
+    watermark: Option<Position>,
+    read: Option<i64>,
+) -> PlanResult<Option<Position>> {
+    let Some(since) = watermark else { return Ok(None) };
+    let time = time_of(spec, table)?;
     // Where it is known what was added, the window reaches back to the oldest such row.
     let added = match spec.source.remote_table() {
         None => modified_after(&source.files, read.unwrap_or(i64::MIN)),
@@ -203,6 +213,28 @@ pub(super) async fn start(
     let added = with_filter(added, source.filter.as_ref().map(|filter| filter.expr.clone()))?;
     let oldest = bound(attempt, added, min(time.value())).await?;
     Ok(Some(time.position(&oldest).map_or(since, |oldest| oldest.min(since))))
+}
+
+/// # Errors
+/// `Invalid` if some of the `new` rows are from before the watermark: statements may have deleted or changed them.
+pub(super) async fn check_none_is_late(
+    attempt: &Attempt,
+    spec: &DatasetSpec,
+    table: &Table,
+    new: LogicalPlan,
+    watermark: Position,
+) -> PlanResult<()> {
+    let time = time_of(spec, table)?;
+    let late = LogicalPlanBuilder::from(new).alias("late")?.filter(!time.at_or_after(watermark))?;
+    if bound(attempt, late, max(time.value())).await?.is_null() {
+        return Ok(());
+    }
+    Err(Error::invalid(format!(
+        "dataset {} lacks older rows of its source, and is not loaded again, since statements may have deleted or changed \
+         them; apply it once with `write_mode: acceleration` to load them, or leave them out with `refresh_sql`",
+        spec.name
+    ))
+    .into())
 }
 
 /// The newest stored time that had come when it was loaded. A later one says nothing of how far the source was read.

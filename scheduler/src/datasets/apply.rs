@@ -36,7 +36,7 @@ use super::{
     decision::{Change, Request, is_disabled, loads_alike, stores_rows},
     indexes,
     load::Load,
-    local_writes::check_expendable,
+    local_writes::{check_expendable, may_have_writes_to_keep},
     mirror::policy_of,
     origin::Origin,
     pool,
@@ -157,7 +157,13 @@ impl<'a> Applier<'a> {
             None => Box::pin(Source::open(self.engine, effective, &origin)).await?,
         };
         Box::pin(super::widening::in_place(self, effective, source)).await?;
+        // 0.3.0 took writes unasked, read nothing before the watermark, and stored no sequence. Once an append has stored
+        // one, the table has had all rows of its source.
+        let may_undo_writes = former.is_some_and(|table| {
+            Checkpoint::of(&state, table).sequence.is_none() && may_have_writes_to_keep(table, spec)
+        });
         let load = Load::new(self.engine, effective, dataset_of(spec), source, None)
+            .refusing_late_rows(may_undo_writes)
             .because(cause.as_deref())
             .after_files(read_until);
         let (change, rows) = Box::pin(self.change(spec, effective, source, &load, refresh)).await?;

@@ -32,6 +32,9 @@ use crate::{
     write::{WriteKind, optimize::optimize},
 };
 
+/// The sequence of files that have no number, as in Iceberg's format version 1.
+const BEFORE_ALL_COMMITS: i64 = -1;
+
 /// See the module.
 pub(super) struct Load<'a> {
     engine: &'a StatementContext,
@@ -48,6 +51,8 @@ pub(super) struct Load<'a> {
     cause: &'a str,
     /// An earlier append has read the files that were last modified up to this time.
     read_until: Option<i64>,
+    /// Rows from before the watermark fail the load.
+    refuses_late_rows: bool,
     written: Mutex<Option<Written>>,
 }
 
@@ -71,7 +76,18 @@ impl<'a> Load<'a> {
     ) -> Self {
         let cause =
             if lost.is_some() { "a partition of the view was lost" } else { "the view was created or replaced" };
-        Self { engine, spec, dataset, source, lost, caller: None, cause, read_until: None, written: Mutex::new(None) }
+        Self {
+            engine,
+            spec,
+            dataset,
+            source,
+            lost,
+            caller: None,
+            cause,
+            read_until: None,
+            refuses_late_rows: false,
+            written: Mutex::new(None),
+        }
     }
 
     pub(super) fn because(self, cause: Option<&'a str>) -> Self {
@@ -80,6 +96,10 @@ impl<'a> Load<'a> {
 
     pub(super) fn after_files(self, read_until: Option<i64>) -> Self {
         Self { read_until, ..self }
+    }
+
+    pub(super) fn refusing_late_rows(self, refuses_late_rows: bool) -> Self {
+        Self { refuses_late_rows, ..self }
     }
 
     pub(super) fn asked_by(self, caller: &'a Caller) -> Self {
@@ -147,8 +167,14 @@ impl<'a> Load<'a> {
                     Some(_) => Checkpoint::of(state, &table).sequence,
                     None => self.read_until,
                 };
-                let since = Box::pin(append::start(&attempt, self.spec, &table, self.source, read)).await?;
-                Box::pin(append::new_rows(&attempt, self.spec, &table, &selection, since)).await?
+                let watermark = Box::pin(append::watermark(&attempt, self.spec, &table)).await?;
+                let since = Box::pin(append::start(&attempt, self.spec, &table, self.source, watermark, read)).await?;
+                let (new, received) =
+                    Box::pin(append::new_rows(&attempt, self.spec, &table, &selection, since)).await?;
+                if let Some(watermark) = watermark.filter(|_| self.refuses_late_rows && since != watermark) {
+                    Box::pin(append::check_none_is_late(&attempt, self.spec, &table, new.clone(), watermark)).await?;
+                }
+                (new, received)
             }
         };
         let kind = if extends { WriteKind::Extend(&self.dataset) } else { self.replacing(&self.dataset) };
@@ -195,7 +221,8 @@ impl<'a> Load<'a> {
         // A filter that depends on the time may accept other rows of the same files later.
         let is_repeatable = self.source.filter.as_ref().is_none_or(|filter| filter.is_immutable);
         let of_files = seen.as_ref().and_then(|(origin, _)| origin.sequence());
-        let sequence = self.source.sequence().or(of_files).filter(|_| self.spec.appends());
+        let unnumbered = append::has_files(self.spec).then_some(BEFORE_ALL_COMMITS);
+        let sequence = self.source.sequence().or(of_files).or(unnumbered).filter(|_| self.spec.appends());
         let appended = seen.map(|(origin, fingerprint)| {
             let newest = origin.newest_file().filter(|_| self.source.has_file_times);
             let appended = Appended::new(self.spec, table, fingerprint, newest);

@@ -25,9 +25,7 @@ enum Written {
 /// # Errors
 /// `Invalid` if statements have written to it since its last load, and `spec` does not accept the loss of that.
 pub(super) fn check_expendable(table: &Table, spec: &DatasetSpec) -> Result<()> {
-    let was = table.dataset.as_ref().and_then(|dataset| dataset.spec().ok()).filter(|was| !was.is_view());
-    let is_written = was.is_some_and(|was| written(table, 0, &was) == Some(Written::Certainly));
-    if !is_written || spec.acceleration.recreate || spec.writes().may_be_undone() {
+    if unaccepted(table, spec) != Some(Written::Certainly) {
         return Ok(());
     }
     Err(Error::invalid(format!(
@@ -36,6 +34,16 @@ pub(super) fn check_expendable(table: &Table, spec: &DatasetSpec) -> Result<()> 
          `write_mode: acceleration` to let refreshes do so",
         spec.name
     )))
+}
+
+/// Whether statements may ever have written to `table`, and `spec` does not accept the loss of that.
+pub(super) fn may_have_writes_to_keep(table: &Table, spec: &DatasetSpec) -> bool {
+    unaccepted(table, spec).is_some()
+}
+
+fn unaccepted(table: &Table, spec: &DatasetSpec) -> Option<Written> {
+    let was = table.dataset.as_ref()?.spec().ok().filter(|was| !was.is_view())?;
+    written(table, 0, &was).filter(|_| !spec.acceleration.recreate && !spec.writes().may_be_undone())
 }
 
 /// For a table and its number of layout `swaps` before `spec` was applied, and the `action` that the apply reports.

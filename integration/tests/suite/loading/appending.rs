@@ -136,6 +136,60 @@ fn an_append_takes_all_rows_of_a_new_file_whatever_their_times_and_its_own() {
 }
 
 #[test]
+fn the_first_whole_read_of_a_source_restores_no_deleted_row_unasked() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let (client, dir) = (cluster.client()?, tempfile::tempdir()?);
+        let file = |name: &str, rows: &str| fs::write(dir.path().join(name), format!("k,v\n{rows}"));
+        let of_files = |name: &str, more: &str| {
+            let dataset = format!("name: {name}, time_column: k");
+            SpecText::of_csv(dir.path(), &dataset, &format!("refresh_mode: append{more}"))
+        };
+        // A dataset of a query is left as 0.3.0 left those of files: it has never read behind its watermark.
+        let of_query = |name: &str| {
+            let acceleration = "acceleration: {refresh_mode: append, write_mode: acceleration}";
+            SpecText(format!("datasets: [{{from: 'localpod:a', name: {name}, time_column: k, {acceleration}}}]"))
+        };
+        let sum = async |name: &str| integer(&client, &format!("SELECT sum(v) FROM {name}")).await;
+        let names = ["whole", "accepted", "filtered"];
+        file("a.csv", "1,2\n2,10\n")?;
+        apply(&client, &of_files("a", ""), "created").await?;
+        for name in names {
+            apply(&client, &of_query(name), "created").await?;
+        }
+        for name in ["accepted", "filtered"] {
+            client.update(&format!("DELETE FROM {name} WHERE k = 1")).await?;
+        }
+        file("b.csv", "3,100\n")?;
+        apply(&client, &of_files("a", ""), "appended").await?;
+        for name in names {
+            apply(&client, &of_query(name), "appended").await?;
+        }
+
+        for name in ["accepted", "filtered"] {
+            fails(&client, &of_files(name, ""), "lacks older rows").await?;
+            ensure!(sum(name).await? == 110, "{name}");
+        }
+        for (name, more, expected) in [
+            ("whole", "", 112),
+            ("accepted", ", write_mode: acceleration", 112),
+            ("filtered", ", refresh_sql: 'SELECT * FROM filtered WHERE k > 1'", 110),
+        ] {
+            apply(&client, &of_files(name, more), "appended").await?;
+            ensure!(sum(name).await? == expected, "{name}");
+        }
+        // From then on a late row is known to be new.
+        file("c.csv", "0,1000\n")?;
+        for name in ["whole", "accepted"] {
+            apply(&client, &of_files(name, ""), "appended").await?;
+            ensure!(sum(name).await? == 1112, "{name}");
+        }
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn a_row_without_a_time_loses_to_a_stored_row_outside_the_window() {
     run(async {
         let _turn = turns::shared().await?;
