@@ -6,7 +6,12 @@ use ancho_core::{
     error::{Error, Result},
     source::CsvDialect,
 };
-use arrow::{datatypes::DataType, error::ArrowError, record_batch::RecordBatch, util::display::FormatOptions};
+use arrow::{
+    datatypes::{DataType, Schema},
+    error::ArrowError,
+    record_batch::RecordBatch,
+    util::display::FormatOptions,
+};
 
 /// What the characters mean.
 pub(super) struct CsvLines {
@@ -16,37 +21,43 @@ pub(super) struct CsvLines {
     null: Vec<u8>,
     /// Whoever reads it takes `""` for NULL.
     quoted_is_null: bool,
-    has_header: bool,
+    /// The line with the names of the columns; empty if the file has none.
+    header: Vec<u8>,
 }
 
 impl CsvLines {
     /// # Errors
     /// `Invalid` if the string for NULL would be read as something else.
-    pub(super) fn new(dialect: &CsvDialect) -> Result<Self> {
+    pub(super) fn new(dialect: &CsvDialect, schema: &Schema) -> Result<Self> {
         let delimiter = dialect.delimiter.unwrap_or(b',');
         let null = dialect.null.clone().unwrap_or_default().into_bytes();
         if null.contains(&delimiter) || dialect.comment.is_some_and(|comment| null.starts_with(&[comment])) {
             return Err(Error::invalid("csv_null (null) cannot contain the delimiter or start a comment"));
         }
-        Ok(Self {
+        let lines = Self {
             fields: FieldWriter { delimiter, quote: dialect.quote, escape: dialect.escape },
             comment: dialect.comment,
             null,
             quoted_is_null: dialect.quoted_is_null,
-            has_header: dialect.has_header,
-        })
+            header: Vec::new(),
+        };
+        Ok(if dialect.has_header { Self { header: lines.names(schema), ..lines } } else { lines })
     }
 
-    /// The names of the columns.
-    pub(super) fn header(&self, batch: &RecordBatch, out: &mut Vec<u8>) {
-        let schema = batch.schema();
+    pub(super) fn header(&self) -> &[u8] {
+        &self.header
+    }
+
+    fn names(&self, schema: &Schema) -> Vec<u8> {
+        let mut out = Vec::new();
         for (index, field) in schema.fields().iter().enumerate() {
             if index > 0 {
                 out.push(self.fields.delimiter);
             }
-            self.value(field.name().as_bytes(), index, out);
+            self.value(field.name().as_bytes(), index, &mut out);
         }
         out.push(b'\n');
+        out
     }
 
     /// The rows.
@@ -68,10 +79,7 @@ impl CsvLines {
         let columns = columns.collect::<Result<Vec<_>, ArrowError>>()?;
         // Of dictionaries the value counts, and columns of type Null have no bitmap of their own.
         let nulls: Vec<_> = batch.columns().iter().map(|column| column.logical_nulls()).collect();
-        let (mut text, mut header) = (String::new(), Vec::new());
-        if self.has_header && columns.len() > 1 {
-            self.header(batch, &mut header);
-        }
+        let mut text = String::new();
         for row in 0..batch.num_rows() {
             let start = out.len();
             for (index, (column, nulls)) in columns.iter().zip(&nulls).enumerate() {
@@ -94,7 +102,7 @@ impl CsvLines {
             }
             out.push(b'\n');
             // A reader skips a line that repeats the header.
-            if out[start..] == header {
+            if columns.len() > 1 && out[start..] == self.header {
                 out.truncate(start);
                 for field in schema.fields() {
                     self.fields.write(field.name().as_bytes(), true, out);
@@ -131,9 +139,8 @@ mod tests {
 
     fn text(columns: Vec<(&str, ArrayRef)>, options: &CsvDialect) -> String {
         let batch = RecordBatch::try_from_iter(columns).unwrap();
-        let lines = CsvLines::new(options).unwrap();
-        let mut out = Vec::new();
-        lines.header(&batch, &mut out);
+        let lines = CsvLines::new(options, &batch.schema()).unwrap();
+        let mut out = lines.header().to_vec();
         lines.rows(&batch, &mut out).unwrap();
         String::from_utf8(out).unwrap()
     }
@@ -173,6 +180,6 @@ mod tests {
         let column: ArrayRef = Arc::new(StringArray::from(vec![None, Some("NA"), Some("")]));
         let with = |null: &str| CsvDialect { null: Some(null.to_owned()), ..CsvDialect::default() };
         assert_eq!(text(vec![("s", column)], &with("NA")), "s\nNA\n\"NA\"\n\"\"\n");
-        assert!(CsvLines::new(&with("n,a")).is_err());
+        assert!(CsvLines::new(&with("n,a"), &Schema::empty()).is_err());
     }
 }

@@ -81,13 +81,12 @@ impl Encoding {
                 Encoder::Workbook(Box::new(Workbook::new(&schema, options.csv.has_header)?))
             }
             Format::Csv => {
-                let (lines, empty) = (CsvLines::new(&options.csv)?, RecordBatch::new_empty(Arc::clone(&schema)));
+                let (lines, empty) =
+                    (CsvLines::new(&options.csv, &schema)?, RecordBatch::new_empty(Arc::clone(&schema)));
                 if framing == Framing::Bom {
                     out.extend_from_slice("\u{feff}".as_bytes());
                 }
-                if options.csv.has_header {
-                    lines.header(&empty, &mut out);
-                }
+                out.extend_from_slice(lines.header());
                 // Checks the types even if there are no rows.
                 lines.rows(&empty, &mut out)?;
                 Encoder::Csv(lines)
