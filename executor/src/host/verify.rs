@@ -11,7 +11,7 @@ use ancho_core::{
 };
 use ancho_proto::v1 as proto;
 use cayenne::{Partition, PartitionOptions};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{PartitionHost, slot::Slot};
 
@@ -29,14 +29,13 @@ impl PartitionHost {
             return Err(Error::not_found(format!("partition id {missing} is not on executor {}", self.executor_id)));
         }
         let wanted: HashSet<PartitionId> = wanted.iter().copied().collect();
-        let (mut verified, mut waited) = (Vec::new(), Duration::ZERO);
+        let (mut verified, mut left) = (Vec::new(), OPENING);
         // One after the other: the disk has others to serve.
         for slot in slots.iter().filter(|slot| wanted.is_empty() || wanted.contains(&slot.id)) {
-            while waited < OPENING && slot.partition().is_err_and(|error| error.kind == ErrorKind::Unavailable) {
-                let began = Instant::now();
-                sleep(Duration::from_millis(20)).await;
-                waited += began.elapsed();
-            }
+            let is_opening = || slot.partition().is_err_and(|error| error.kind == ErrorKind::Unavailable);
+            let began = Instant::now();
+            self.wait_for(left, || (!is_opening()).then_some(())).await;
+            left = left.saturating_sub(began.elapsed());
             verified.push(verify_slot(slot).await);
         }
         self.report_damage();
