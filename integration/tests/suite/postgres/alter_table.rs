@@ -78,10 +78,8 @@ fn a_list_of_changes_is_one_version_and_rewrites_no_file() {
             // Unlike PostgreSQL, and as in release 0.2.0.
             (one, "CREATE VIEW v AS SELECT c0, c1 FROM t", ""),
             (one, "ALTER TABLE t ALTER c1 TYPE BIGINT", ""),
-            (one, "ALTER TABLE t DROP c0", ""),
-            (one, "SELECT max(c1) FROM v", "!42703"),
-            (one, "ALTER TABLE t RENAME c2 TO c0", ""),
-            (one, "SELECT max(c0) FROM v", "2"),
+            (one, "ALTER TABLE t DROP c0", "!2BP01"),
+            (one, "SELECT max(c0), max(c1) FROM v", "0|1"),
             (one, "CREATE TABLE s (n SERIAL); CREATE VIEW w AS FROM s", ""),
             (one, "ALTER TABLE s ALTER n TYPE BIGINT", ""),
             (one, "ALTER TABLE s ALTER n RESTART WITH 3000000000", ""),

@@ -170,15 +170,8 @@ impl AlterTable {
         }
         let Some(table) = self.table(&state)? else { return Ok(0) };
         check_stores_rows(table)?;
-        // Release 0.2.0 lets a statement on its own drop a column that views use, and programs may replace them afterwards.
-        let restricts = engine.transaction().is_some() || self.actions.len() > 1;
-        let whole = Self { actions: parse::with_dependents(&self.actions, table, restricts)?, ..self.clone() };
-        let warnings = engine.view_warnings(table, &whole.actions).boxed().await?;
-        let rows = whole.change(engine, table, caller).boxed().await?;
-        for warning in warnings {
-            engine.request.notices.warn(warning);
-        }
-        Ok(rows)
+        let whole = Self { actions: parse::with_dependents(&self.actions, table)?, ..self.clone() };
+        whole.change(engine, table, caller).boxed().await
     }
 
     async fn change(&self, engine: &StatementContext, table: &Table, caller: &Caller) -> Result<u64> {

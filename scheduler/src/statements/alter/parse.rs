@@ -36,7 +36,7 @@ pub(super) enum Action {
     DropColumn {
         name: String,
         if_exists: bool,
-        behavior: Option<DropBehavior>,
+        cascades: bool,
     },
     RenameColumn {
         name: String,
@@ -153,7 +153,11 @@ impl Action {
             }
             AlterTableOperation::DropColumn { column_names, if_exists, drop_behavior, .. } => {
                 let [name] = column_names.as_slice() else { return Err(not_supported()) };
-                Self::DropColumn { name: folded(name), if_exists, behavior: drop_behavior }
+                Self::DropColumn {
+                    name: folded(name),
+                    if_exists,
+                    cascades: drop_behavior == Some(DropBehavior::Cascade),
+                }
             }
             AlterTableOperation::RenameColumn { old_column_name, new_column_name } => {
                 let (name, to) = (folded(&old_column_name), folded(&new_column_name));
@@ -281,23 +285,19 @@ impl Action {
     }
 }
 
-/// Drops a generated column before the column that it reads and that is dropped with `CASCADE`. If it `restricts`, a drop
-/// without that word has `RESTRICT`.
-pub(super) fn with_dependents(actions: &[Action], table: &Table, restricts: bool) -> Result<Vec<Action>> {
+/// Drops a generated column before the column that it reads and that is dropped with `CASCADE`.
+pub(super) fn with_dependents(actions: &[Action], table: &Table) -> Result<Vec<Action>> {
     let (generated, mut all) = (table.generation()?.expressions, Vec::new());
     // After a rename, a name may mean another column.
     let mut is_renamed = false;
-    for mut action in actions.iter().cloned() {
+    for action in actions {
         is_renamed |= matches!(action, Action::RenameColumn { .. });
-        if let Action::DropColumn { name, behavior, .. } = &mut action {
-            let behavior_given = *behavior;
-            let cascades = behavior_given == Some(DropBehavior::Cascade) && !is_renamed;
-            for (reader, _) in generated.iter().filter(|(_, own)| cascades && own.columns.contains(name)) {
-                all.push(Action::DropColumn { name: reader.clone(), if_exists: true, behavior: behavior_given });
+        if let Action::DropColumn { name, cascades: true, .. } = action {
+            for (reader, _) in generated.iter().filter(|(_, own)| !is_renamed && own.columns.contains(name)) {
+                all.push(Action::DropColumn { name: reader.clone(), if_exists: true, cascades: true });
             }
-            *behavior = behavior_given.or(restricts.then_some(DropBehavior::Restrict));
         }
-        all.push(action);
+        all.push(action.clone());
     }
     Ok(all)
 }

@@ -18,10 +18,7 @@ use ancho_core::{
 };
 use ancho_planner::catalog::aggregates::check_filters;
 use arrow::datatypes::Field;
-use datafusion::{
-    execution::SessionState,
-    logical_expr::sqlparser::ast::{ColumnDef, DropBehavior},
-};
+use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::ColumnDef};
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{
@@ -137,8 +134,8 @@ impl Plan {
                 if is_new { self.keep_collation(session, &column.definition) } else { Ok(()) }
             }
             Action::DropColumn { name, if_exists: true, .. } if self.table().schema.0.index_of(name).is_err() => Ok(()),
-            Action::DropColumn { name, behavior, .. } => {
-                let (cascades, id) = (*behavior == Some(DropBehavior::Cascade), self.former.id);
+            Action::DropColumn { name, cascades, .. } => {
+                let (cascades, id) = (*cascades, self.former.id);
                 let left = Arc::clone(&self.table().schema.0);
                 let goes = |column: &String| column == name || left.index_of(column).is_err();
                 let depends = |child: TableId, key: &ForeignKey| {

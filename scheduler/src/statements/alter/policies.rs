@@ -5,7 +5,6 @@ use ancho_core::{
     error::{Condition, Error, Result},
 };
 use ancho_frontend::caller::Caller;
-use datafusion::logical_expr::sqlparser::ast::DropBehavior;
 
 use super::parse::Action;
 use crate::context::StatementContext;
@@ -39,10 +38,10 @@ pub(super) async fn drop_dependents(
     caller: &Caller,
 ) -> Result<()> {
     for action in actions {
-        if let Action::DropColumn { name, behavior, .. } = action {
+        if let Action::DropColumn { name, cascades, .. } = action {
             // One policy may read several of them.
             let state = engine.state().await?;
-            let (what, cascades) = (format!("column {name}"), *behavior == Some(DropBehavior::Cascade));
+            let (what, cascades) = (format!("column {name}"), *cascades);
             let found = state.dependent_policies(&|_, condition| condition.reads_column(table, name));
             engine.drop_policies(&state, found, (&what, cascades), caller).await?;
         }

@@ -18,7 +18,6 @@ use ancho_planner::catalog::{
     names::Names,
     views::{ViewQuery, with_columns},
 };
-use datafusion::logical_expr::sqlparser::ast;
 use futures::{FutureExt, future::BoxFuture};
 
 use super::{parse::Action, plan::DROPPED, view_text};
@@ -112,7 +111,7 @@ impl StatementContext {
         let concerns = |action: &Action| match action {
             Action::RenameColumn { .. } => self.views_follow(state),
             Action::ChangeType { .. } => copies,
-            Action::DropColumn { behavior, .. } => behavior.is_some(),
+            Action::DropColumn { .. } => true,
             _ => false,
         };
         actions.iter().any(concerns) && !state.dependent_views(&BTreeSet::from([table.name.clone()])).is_empty()
@@ -148,10 +147,8 @@ impl StatementContext {
                         table = renamed(&table, to, &format!("{DROPPED}_{to}")).unwrap_or(table);
                         table = renamed(&table, name, to)?;
                     }
-                    Action::DropColumn { name, behavior: Some(behavior), .. }
-                        if table.schema.0.index_of(name).is_ok() =>
-                    {
-                        self.drop_users(&table, name, *behavior).boxed().await?;
+                    Action::DropColumn { name, cascades, .. } if table.schema.0.index_of(name).is_ok() => {
+                        self.drop_users(&table, name, *cascades).boxed().await?;
                     }
                     // A view goes on working over a wider type.
                     Action::ChangeType { column, .. } if copies => {
@@ -168,20 +165,6 @@ impl StatementContext {
             }
             Ok(())
         })
-    }
-
-    /// Names the views that will fail, since a column is dropped without `CASCADE` or `RESTRICT`.
-    pub(super) async fn view_warnings(&self, table: &Table, actions: &[Action]) -> Result<Vec<String>> {
-        let mut warnings = Vec::new();
-        for action in actions {
-            if let Action::DropColumn { name, behavior: None, .. } = action {
-                let users = self.users_of(table, name).await?.into_iter();
-                warnings.extend(
-                    users.map(|view| format!("view {view} uses column {name}, and fails until it is replaced")),
-                );
-            }
-        }
-        Ok(warnings)
     }
 
     /// The views that work with a column, and not without it.
@@ -202,9 +185,9 @@ impl StatementContext {
     }
 
     /// Drops the views that use a column, and those over them.
-    async fn drop_users(&self, table: &Table, column: &str, behavior: ast::DropBehavior) -> Result<()> {
+    async fn drop_users(&self, table: &Table, column: &str, cascades: bool) -> Result<()> {
         let (state, mut users) = (self.state().await?, self.users_of(table, column).await?);
-        if let Some(view) = users.first().filter(|_| behavior == ast::DropBehavior::Restrict) {
+        if let Some(view) = users.first().filter(|_| !cascades) {
             let text = format!("view {view} depends on column {column}; drop it first, or write CASCADE");
             return Err(Error::invalid(text).with(Condition::HasDependents));
         }
