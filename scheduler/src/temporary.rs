@@ -29,6 +29,14 @@ pub(crate) enum AtCommit {
     Drop,
 }
 
+/// A table with `ON COMMIT`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CommitAction {
+    pub(crate) action: AtCommit,
+    /// It failed after the last commit, so the table has rows that no statement may see.
+    pub(crate) is_overdue: bool,
+}
+
 /// The temporary schemas of this scheduler's sessions.
 #[derive(Debug, Default)]
 pub(crate) struct TemporarySchemas {
@@ -37,7 +45,7 @@ pub(crate) struct TemporarySchemas {
     /// By name, with the end of the session.
     live: Mutex<HashMap<String, CancellationToken>>,
     /// The tables with `ON COMMIT` in each of them.
-    at_commit: Mutex<HashMap<String, BTreeMap<TableId, AtCommit>>>,
+    at_commit: Mutex<HashMap<String, BTreeMap<TableId, CommitAction>>>,
 }
 
 impl TemporarySchemas {
@@ -64,12 +72,12 @@ impl TemporarySchemas {
         self.live.lock().insert(name, ended);
     }
 
-    pub(crate) fn at_commit(&self, session: &Session, table: TableId, action: AtCommit) {
+    pub(crate) fn at_commit(&self, session: &Session, table: TableId, action: CommitAction) {
         self.at_commit.lock().entry(self.name(session)).or_default().insert(table, action);
     }
 
     /// The session's tables with `ON COMMIT`, if it has some. Those that no longer exist are forgotten.
-    pub(crate) fn commit_actions(&self, session: &Session, node: &RaftNode) -> Option<BTreeMap<TableId, AtCommit>> {
+    pub(crate) fn commit_actions(&self, session: &Session, node: &RaftNode) -> Option<BTreeMap<TableId, CommitAction>> {
         let mut all = self.at_commit.lock();
         if all.is_empty() {
             return None;

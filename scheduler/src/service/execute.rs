@@ -6,6 +6,7 @@ use std::{future::poll_fn, pin::pin, sync::Arc, time::Instant};
 use ancho_core::{
     compute::{Compute, task},
     error::{Error, ErrorKind, Result},
+    sql_text::{Group, Verb},
 };
 use ancho_frontend::{
     caller::Caller,
@@ -33,6 +34,12 @@ use crate::{
 /// Batches that a query may be ahead of its client.
 const AHEAD: usize = 1;
 
+/// Whether a statement reads no rows, and may be the remedy for an `ON COMMIT` that fails.
+fn may_mend(request: Request<'_>) -> bool {
+    let verb = request.sql.verb();
+    request.transaction.is_none() && (verb == Verb::Drop || verb.group() == Group::Setting)
+}
+
 impl SchedulerSql {
     /// Takes a statement from its request to its result.
     pub(super) async fn serve(&self, request: Request<'_>, mut operation: Operation) -> Result<Outcome> {
@@ -59,6 +66,13 @@ impl SchedulerSql {
         if kind != Kind::Prepare {
             run.entry.share_shape(request.sql);
             run.entry.set_slot(ticket.slot());
+        }
+        if let Some(work) = run.statement.after_commit(true)
+            && let Err(error) = self.computed(work).await
+            && !may_mend(request)
+        {
+            run.statement.fail_transaction(request.sql, &error);
+            return run.end(Err(error)).boxed().await;
         }
         let mut stopper = None;
         if let Operation::Update(caller) | Operation::Ingest(_, caller) = &mut operation {
@@ -130,9 +144,11 @@ impl SchedulerSql {
     }
 
     async fn after_commit(&self, run: &Run) {
-        if let Some(work) = run.statement.after_commit() {
-            // It reports its failures as warnings, since the commit stands.
-            let _ = self.computed(work).await;
+        // The commit stands, so a failure is that of the next statement.
+        if let Some(work) = run.statement.after_commit(false)
+            && let Err(error) = self.computed(work).await
+        {
+            run.statement.request.notices.warn(error.message);
         }
     }
 

@@ -10,7 +10,10 @@ use datafusion::logical_expr::sqlparser::ast::{
 };
 use futures::future::BoxFuture;
 
-use crate::{context::StatementContext, temporary::AtCommit};
+use crate::{
+    context::StatementContext,
+    temporary::{AtCommit, CommitAction},
+};
 
 /// Makes `SELECT … INTO name` a `CREATE TABLE name AS`, and checks the words that only a temporary table may have.
 pub(super) fn normalize(sql: &mut Sql) -> Result<()> {
@@ -56,35 +59,48 @@ impl StatementContext {
         let rows = work.await?;
         // `IF NOT EXISTS` may have kept a table.
         if let Some(table) = self.state().await?.table(&name).filter(|table| Some(table.id) != before) {
-            self.temporary.at_commit(session, table.id, action);
+            self.temporary.at_commit(session, table.id, CommitAction { action, is_overdue: false });
         }
         Ok(rows)
     }
 
     /// Empties and drops the session's tables with `ON COMMIT`. Only the session sees them, so this can follow the commit.
-    pub(crate) fn after_commit(&self) -> Option<BoxFuture<'static, Result<()>>> {
-        let tables = self.temporary.commit_actions(self.request.session.as_ref()?, self.node())?;
+    /// The next statement asks for `only_overdue`: what has failed.
+    pub(crate) fn after_commit(&self, only_overdue: bool) -> Option<BoxFuture<'static, Result<()>>> {
+        let session = self.request.session.as_ref()?;
+        let mut tables = self.temporary.commit_actions(session, self.node())?;
+        tables.retain(|_, table| table.is_overdue || !only_overdue);
+        if tables.is_empty() {
+            return None;
+        }
+        let session = session.clone();
         let mut statement = self.outside_transaction();
         Some(Box::pin(async move {
             // The statement that has committed may have been stopped since.
             (statement.request.query_id, statement.request.deadline) = (None, None);
-            let state = statement.node().state();
-            for (id, action) in tables {
+            let (state, mut outcome) = (statement.node().state(), Ok(()));
+            // The newest first, since its foreign keys may refer to the others.
+            for (id, CommitAction { action, .. }) in tables.into_iter().rev() {
                 // Another transaction of the session may still be creating it.
                 let Some(table) = state.tables.get(&id).filter(|table| !table.is_hidden()) else { continue };
                 let name = table.name.quoted();
                 let sql = match action {
-                    AtCommit::Drop => format!("DROP TABLE IF EXISTS {name} CASCADE"),
-                    AtCommit::DeleteRows if table.rows() > 0 => format!("DELETE FROM {name}"),
-                    AtCommit::DeleteRows => continue,
+                    AtCommit::Drop => Some(format!("DROP TABLE IF EXISTS {name} CASCADE")),
+                    AtCommit::DeleteRows => (table.rows() > 0).then(|| format!("DELETE FROM {name}")),
                 };
-                let (own, caller) = (statement.outside_transaction(), Caller::default());
-                if let Err(error) = own.run_update(&Text::new(&sql), None, &caller).await {
-                    let table = &table.name.table;
-                    statement.request.notices.warn(format!("ON COMMIT of table {table} failed: {}", error.message));
+                let (own, caller, mut is_overdue) = (statement.outside_transaction(), Caller::default(), false);
+                if let Some(sql) = sql
+                    && let Err(error) = own.run_update(&Text::new(&sql), None, &caller).await
+                {
+                    let text = format!(
+                        "no statement runs until ON COMMIT of table {} succeeds, or it is dropped outside a transaction",
+                        table.name.table
+                    );
+                    (outcome, is_overdue) = (Err(error.context(&text)), true);
                 }
+                statement.temporary.at_commit(&session, id, CommitAction { action, is_overdue });
             }
-            Ok(())
+            outcome
         }))
     }
 }

@@ -105,6 +105,22 @@ fn temporary_tables_give_the_answers_of_postgresql() {
 }
 
 #[test]
+fn rows_that_a_commit_could_not_delete_are_not_read() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().start().await?;
+        let client = Arc::new(connect(&cluster.postgres_url()).await?);
+        rows(&client, "CREATE TEMP TABLE p (k INT PRIMARY KEY) ON COMMIT DELETE ROWS").await?;
+        rows(&client, "CREATE TEMP TABLE c (k INT REFERENCES p)").await?;
+        rows(&client, "BEGIN; INSERT INTO p VALUES (1); INSERT INTO c VALUES (1); COMMIT").await?;
+        assert_eq!(start(&client, "SELECT * FROM p").await?, "23503");
+        rows(&client, "DROP TABLE c").await?;
+        ensure!(rows(&client, "SELECT count(*) FROM p").await? == ["0"]);
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn do_blocks_give_the_answers_of_postgresql() {
     run(compare(include_str!("do_blocks.sql")));
 }
