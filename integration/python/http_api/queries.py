@@ -96,7 +96,8 @@ def writes(apis: list[Api]) -> None:
 
 
 def sessions(apis: list[Api]) -> None:
-    cookie = apis[0].call("submitQuery", "SET TIME ZONE 'Asia/Tokyo'", expect=202).headers["set-cookie"]
+    first = replace(apis[0], headers={**apis[0].headers, "cookie": "ancho_cookies=1"})
+    cookie = first.call("submitQuery", "SET TIME ZONE 'Asia/Tokyo'", expect=202).headers["set-cookie"]
     session = replace(apis[1], headers={**apis[1].headers, "cookie": cookie.split(";")[0]})
     status = session.call("submitQuery", "SHOW timezone", expect=202, wait_ms=WAIT_MS).json
     equal(session.call("getQueryResults", id=status["id"]).json, [{"timezone": "Asia/Tokyo"}])

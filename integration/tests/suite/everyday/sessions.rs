@@ -62,7 +62,14 @@ fn settings_belong_to_one_client() {
 
         // A proxy may send the requests of two clients over one connection.
         let address = cluster.http_address().context("no HTTP")?;
-        let responses = http(&address, &[("", "SET TIME ZONE 'Asia/Tokyo'"), ("", "SHOW timezone")]).await?;
+        for lost in ["USE system", "BEGIN; USE system; COMMIT", "CREATE TEMP TABLE lost (k INT)"] {
+            let response = http(&address, &[("", lost)]).await?;
+            ensure!(response.contains("Keep cookies") && response.contains("ancho_cookies=1"), "{response}");
+        }
+        let set = "SET TIME ZONE 'Asia/Tokyo'";
+        let response = http(&address, &[("", &format!("BEGIN; {set}; SHOW timezone; COMMIT"))]).await?;
+        ensure!(response.contains(r#""timezone":"Asia/Tokyo""#), "{response}");
+        let responses = http(&address, &[("cookie: ancho_cookies=1\r\n", set), ("", "SHOW timezone")]).await?;
         ensure!(responses.contains(r#""timezone":"UTC""#), "{responses}");
         let cookie = responses.split("set-cookie: ").nth(1).and_then(|rest| rest.split(';').next());
         let cookie = format!("cookie: {}\r\n", cookie.context("no cookie")?);

@@ -123,7 +123,7 @@ impl Call {
 
     /// A response with the call's notices, and the session cookie if the client's is out of date.
     pub(super) fn respond<T>(&self, message: T) -> Response<T> {
-        let mut response = with_cookie(message, self.lease.set_cookie_or_probe());
+        let mut response = with_cookie(message, self.lease.set_cookie_or_probe(false));
         self.statements.context().notices.write_to(response.metadata_mut().as_mut());
         response
     }
@@ -131,7 +131,7 @@ impl Call {
     /// The status of a failed call, with the cookie too: a failed commit undoes settings.
     pub(super) fn fail(&self, error: Error) -> Status {
         let mut status = to_status(error);
-        add_cookie(status.metadata_mut(), self.lease.set_cookie_or_probe());
+        add_cookie(status.metadata_mut(), self.lease.set_cookie_or_probe(false));
         status
     }
 }

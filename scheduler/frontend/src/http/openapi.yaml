@@ -151,6 +151,7 @@ paths:
       description: >-
         `Accept` chooses the format of rows. If a query fails after its first rows were sent, the connection is closed
         before the end of the body. `SET` and temporary tables issue the session cookie `arrow_flight_session_id`.
+        On their own, they are refused unless the request returns the cookie of an earlier response.
       parameters:
         - $ref: "#/components/parameters/RequestId"
         - $ref: "#/components/parameters/ChosenQueryId"

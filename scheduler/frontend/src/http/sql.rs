@@ -53,16 +53,22 @@ impl SqlRequest {
 
     /// Whether it may change a setting or create something temporary.
     pub(super) fn may_change_session(&self) -> bool {
-        sql_text::statements(&self.sql).into_iter().any(|sql| match Verb::of(sql) {
-            Verb::Create => significant(sql).any(|word| word.is("temp") || word.is("temporary") || word.is("pg_temp")),
-            verb => verb.group() == Group::Setting,
-        })
+        sql_text::statements(&self.sql).into_iter().any(changes_session)
     }
 
     /// Plans and binds the statement. Nothing runs yet, and only its text is left.
     pub(super) async fn plan(&mut self, statements: &Statements, headers: &HeaderMap) -> Result<Planned> {
         let id = RequestId::chosen(headers.get(REQUEST_ID_HEADER).map(HeaderValue::as_bytes))?;
-        if let Some(script) = statements.checked(&self.sql, Script::of(&self.sql))? {
+        let script = statements.checked(&self.sql, Script::of(&self.sql))?;
+        // A change of the session needs no cookie if it is for later statements of the request.
+        let uses_changes = match &script {
+            Some(script) => script.statements.last().is_some_and(|last| !changes_session(last)),
+            None => Verb::of(&self.sql) == Verb::Do,
+        };
+        if let Some(session) = statements.context().session.as_ref().filter(|_| uses_changes) {
+            session.set_obstacle(None);
+        }
+        if let Some(script) = script {
             if !self.parameters.is_empty() {
                 let error = Error::invalid("statements of a transaction in one request cannot have parameters");
                 return statements.checked(&self.sql, Err(error));
@@ -81,6 +87,13 @@ impl SqlRequest {
             StatementKind::Update => Work::Returning(prepared.handle),
         };
         Ok(Planned { work, id })
+    }
+}
+
+fn changes_session(sql: &str) -> bool {
+    match Verb::of(sql) {
+        Verb::Create => significant(sql).any(|word| word.is("temp") || word.is("temporary") || word.is("pg_temp")),
+        verb => verb.group() == Group::Setting,
     }
 }
 

@@ -51,7 +51,7 @@ impl Session {
         let obstacle = self.state().continuity.obstacle;
         match obstacle {
             Some(obstacle) if is_change()? => {
-                let text = format!("{what} would be lost in silence if the driver reconnects: {obstacle}");
+                let text = format!("{what} would be lost in silence if the client reconnects: {obstacle}");
                 Err(Error::invalid(text).with(Condition::WrongState))
             }
             _ => Ok(()),

@@ -252,8 +252,8 @@ impl Lease {
     }
 
     /// As [`Self::set_cookie`], or else a cookie that the client can show this with.
-    pub(crate) fn set_cookie_or_probe(&self) -> Option<String> {
-        self.set_cookie(false).or_else(|| (!self.returns_cookies).then(|| cookie::PROBE.to_owned()))
+    pub(crate) fn set_cookie_or_probe(&self, secure: bool) -> Option<String> {
+        self.set_cookie(secure).or_else(|| (!self.returns_cookies).then(|| cookie::PROBE.to_owned()))
     }
 
     /// Notes the transaction that the client's driver is in, unless its next request cannot find the session.

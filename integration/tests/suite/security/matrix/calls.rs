@@ -97,6 +97,7 @@ impl Connections {
         authorization: Option<&str>,
     ) -> Result<(Outcome, Value)> {
         let mut request = self.http.request(method.parse()?, format!("{}{path}", self.url)).body(body.to_owned());
+        request = request.header("cookie", "ancho_cookies=1");
         if let Some(value) = authorization {
             request = request.header("authorization", value);
         }
