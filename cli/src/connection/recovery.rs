@@ -77,12 +77,15 @@ impl Connection {
         link.pin(!self.session.settings.is_empty());
         let mut restored = Session::default();
         let mut lost = Vec::new();
-        for sql in &self.session.settings {
+        for sql in &self.session.committed_settings() {
             match link.client.execute_update(sql.clone(), None).await.map_err(error) {
                 Ok(_) => restored.record(sql),
                 Err(failure) if failure.kind.retryable() => return Err(failure),
                 Err(failure) => lost.push(format!("`{sql}` ({})", failure.message)),
             }
+        }
+        if restored.resume(&self.session) {
+            lost.push("the settings of its open transaction".to_owned());
         }
         lost.extend(self.session.unrestorable());
         (self.link, self.session) = (link, restored);

@@ -82,6 +82,21 @@ impl Session {
         self.settings.splice(..0, saved.iter().filter(|sql| !is_about_prepared(sql)).cloned());
     }
 
+    /// The settings without those of the open transaction, which another session would not undo at its rollback.
+    pub(super) fn committed_settings(&self) -> Vec<String> {
+        let mut committed = self.clone();
+        committed.end(false);
+        committed.settings
+    }
+
+    /// Takes over the open transaction of the session that this one replaces. Returns whether it had changed settings.
+    pub(super) fn resume(&mut self, former: &Self) -> bool {
+        self.saved = former.saved.iter().map(|(name, _)| (name.clone(), self.settings.clone())).collect();
+        let committed = former.committed_settings();
+        let is_setting = |sql: &&String| !is_about_prepared(sql);
+        !former.settings.iter().filter(is_setting).eq(committed.iter().filter(is_setting))
+    }
+
     /// Whether any new session would do as well.
     pub(super) fn is_empty(&self) -> bool {
         self.settings.is_empty() && self.unrestorable().is_empty()
@@ -136,6 +151,19 @@ mod tests {
         assert_eq!(session.settings, ["use a", "use b", "prepare p as select 1"]);
         session.end(false);
         assert_eq!(session.settings, ["use a", "prepare p as select 1"]);
+    }
+
+    #[test]
+    fn a_rollback_after_a_reconnect_leaves_no_setting_of_its_transaction() {
+        let (mut former, mut new) = (after(&["use a"]), after(&["use a"]));
+        former.begin();
+        assert!(!new.resume(&former));
+        former.record("use b");
+        assert_eq!(former.committed_settings(), ["use a"]);
+        assert!(new.resume(&former));
+        new.record("use c");
+        new.end(false);
+        assert_eq!(new.settings, ["use a"]);
     }
 
     #[test]
