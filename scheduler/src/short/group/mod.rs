@@ -14,7 +14,6 @@ use std::{
 
 use ancho_control::state::{ClusterState, Table, WriteRequest};
 use ancho_core::{
-    dialect::SqlDialect,
     durability::Durability,
     error::{Error, ErrorKind, Result},
     ids::TableId,
@@ -23,7 +22,6 @@ use ancho_core::{
 use ancho_exec::plan::changes::KeyRule;
 use ancho_frontend::{
     caller::{Caller, RequestId},
-    request::Settings,
     split::encoded_bytes,
 };
 use arrow::array::RecordBatch;
@@ -57,7 +55,6 @@ enum Outcome {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Terms {
     pub(super) has_constraints: bool,
-    pub(super) dialect: SqlDialect,
     /// Its rows may replace those with their keys.
     pub(super) replaces: bool,
 }
@@ -230,10 +227,6 @@ async fn write_unless_left(
     let requests: Vec<WriteRequest> = group.iter().map(|member| member.item.request.clone()).collect();
     let trace = group.iter().map(|member| &member.item.trace).find(|trace| trace.is_sampled());
     let (caller, wanted) = Caller::while_held(RequestId::default());
-    let strictest = group.iter().map(|member| member.item.terms.dialect).find(|dialect| dialect.is_postgresql());
-    let mut context = caller.context().clone();
-    context.settings = Settings::in_dialect(strictest.unwrap_or_default());
-    let caller = caller.with_context(context);
     let draws = match group {
         [only] => only.item.draws.clone(),
         _ => table.generates().then(Arc::default),

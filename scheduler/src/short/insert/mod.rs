@@ -149,10 +149,9 @@ impl Inserts {
             return None;
         }
         *draws = table.generates().then(Arc::default);
-        let dialect = context.settings.dialect();
         // Under policies no row replaces a hidden one.
-        let replaces = template.check.is_none() && key_rule::replaces(&state, &table, dialect);
-        let terms = Terms { has_constraints: template.has_constraints, dialect, replaces };
+        let replaces = template.check.is_none() && key_rule::replaces(&state, &table, context.settings.dialect());
+        let terms = Terms { has_constraints: template.has_constraints, replaces };
         let written = self.groups.insert(runner, (&table, terms), rows, draws.clone(), caller).await?;
         Some(written.map(|rows| i64::try_from(rows).unwrap_or(i64::MAX)))
     }
