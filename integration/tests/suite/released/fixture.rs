@@ -35,6 +35,7 @@ pub const THIRD: &str = "ca846580";
 pub const THIRD_COPY: &str = "ca846580/restored_copy";
 pub const FOURTH: &str = "version_4";
 pub const FOURTH_WHOLE: &str = "7639f35e";
+pub const FIFTH: &str = "version_5";
 
 pub fn stored(name: &str) -> PathBuf {
     stored_by(FIRST, name)
@@ -55,6 +56,12 @@ pub fn output(command: &mut Command) -> anyhow::Result<String> {
 pub fn fails_with(outcome: anyhow::Result<String>, cause: &str) -> anyhow::Result<()> {
     let error = outcome.err().with_context(|| format!("no error `{cause}`"))?.to_string();
     ensure!(error.contains(cause), "{error}");
+    Ok(())
+}
+
+pub fn gives(fixture: &Fixture, sql: &str, rows: &[&str]) -> anyhow::Result<()> {
+    let answer = fixture.sql(sql).with_context(|| sql.to_owned())?;
+    ensure!(answer.lines().skip(1).eq(rows.iter().copied()), "{sql} gives {answer:?}, not {rows:?}");
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 //! Today's binary opens what the releases stored: `fixtures/<commit>/`, each with a README.
 mod dataset;
+mod fifth;
 pub(crate) mod fixture;
 mod fourth;
 mod raise;
@@ -18,15 +19,19 @@ use std::{
 use ancho_integration::{gate, run, turns};
 use anyhow::ensure;
 
-use self::fixture::{FOURTH, FOURTH_WHOLE, Fixture, SECOND, THIRD, THIRD_COPY};
+use self::fixture::{FIFTH, FOURTH, FOURTH_WHOLE, Fixture, SECOND, THIRD, THIRD_COPY};
 
 const EXECUTORS: [&str; 2] = ["executor-1", "executor-2"];
 
-fn with_fixture(test: fn(&mut Fixture) -> anyhow::Result<()>) {
+fn with_copy(unpack: fn() -> anyhow::Result<Fixture>, test: fn(&mut Fixture) -> anyhow::Result<()>) {
     run(async move {
         let _turn = turns::shared().await?;
-        tokio::task::spawn_blocking(move || test(&mut Fixture::unpack()?)).await?
+        tokio::task::spawn_blocking(move || test(&mut unpack()?)).await?
     });
+}
+
+fn with_fixture(test: fn(&mut Fixture) -> anyhow::Result<()>) {
+    with_copy(Fixture::unpack, test);
 }
 
 /// The index runs on the executors' disks, with the times at which they were written.
@@ -119,7 +124,7 @@ fn every_row_comes_back_from_snapshots_and_journals() {
 #[test]
 fn the_archive_names_no_path_of_one_machine() {
     with_fixture(|fixture| {
-        let later = [SECOND, THIRD, THIRD_COPY, FOURTH, FOURTH_WHOLE]
+        let later = [SECOND, THIRD, THIRD_COPY, FOURTH, FOURTH_WHOLE, FIFTH]
             .map(Fixture::of)
             .into_iter()
             .collect::<Result<Vec<_>, _>>()?;

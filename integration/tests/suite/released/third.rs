@@ -2,10 +2,12 @@
 use std::{fs, process::Command};
 
 use ancho_cli::local::ClusterFile;
-use ancho_integration::{run, turns};
 use anyhow::{Context, ensure};
 
-use super::fixture::{FIRST, Fixture, THIRD, fails_with, output, stored_by};
+use super::{
+    fixture::{FIRST, Fixture, THIRD, fails_with, output, stored_by},
+    with_copy,
+};
 
 fn unpack() -> anyhow::Result<Fixture> {
     let mut fixture = Fixture::of(THIRD)?;
@@ -19,10 +21,7 @@ fn unpack() -> anyhow::Result<Fixture> {
 }
 
 fn with_fixture(test: fn(&mut Fixture) -> anyhow::Result<()>) {
-    run(async move {
-        let _turn = turns::shared().await?;
-        tokio::task::spawn_blocking(move || test(&mut unpack()?)).await?
-    });
+    with_copy(unpack, test);
 }
 
 fn cluster_file(fixture: &Fixture) -> anyhow::Result<ClusterFile> {

@@ -1,7 +1,7 @@
 //! Definitions whose values differ between 0.3.0 and today, beside those of the fixture's schema `forms`.
 use anyhow::{Context, ensure};
 
-use crate::released::fixture::{Fixture, fails_with};
+use crate::released::fixture::{Fixture, fails_with, gives};
 
 /// Each would have another value on a node of 0.3.0.
 const AFFECTED: [&str; 9] = [
@@ -15,12 +15,6 @@ const AFFECTED: [&str; 9] = [
     "CREATE VIEW fresh_days AS SELECT ts::date AS day FROM forms.by_day WHERE k = 1",
     "CREATE MATERIALIZED VIEW longest AS SELECT max(long) AS l FROM forms.inputs",
 ];
-
-fn gives(fixture: &Fixture, sql: &str, rows: &[&str]) -> anyhow::Result<()> {
-    let answer = fixture.sql(sql).with_context(|| sql.to_owned())?;
-    ensure!(answer.lines().skip(1).eq(rows.iter().copied()), "{sql} gives {answer:?}, not {rows:?}");
-    Ok(())
-}
 
 fn definition(fixture: &Fixture, object: &str) -> anyhow::Result<String> {
     let csv = fixture.sql(&format!("SHOW CREATE {object}"))?;

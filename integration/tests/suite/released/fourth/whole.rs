@@ -1,22 +1,21 @@
 //! The cluster that 7639f35e stored. It was written in January 2026, so on today's clock all its history has expired.
-use ancho_integration::{run, turns};
 use anyhow::Context;
 
 use super::{all_three_go_on, unpack, with_topic};
-use crate::released::fixture::{FIRST, FOURTH_WHOLE, Fixture, fails_with};
+use crate::released::{
+    fixture::{FIRST, FOURTH_WHOLE, Fixture, fails_with},
+    with_copy,
+};
 
 fn with_fixture(test: fn(&mut Fixture) -> anyhow::Result<()>) {
-    run(async move {
-        let _turn = turns::shared().await?;
-        tokio::task::spawn_blocking(move || {
-            let mut fixture = unpack(FOURTH_WHOLE)?;
-            // The datasets must not be loaded from their sources instead.
-            fixture.remove("source")?;
-            fixture.remove("files")?;
-            test(&mut fixture)
-        })
-        .await?
-    });
+    let without_sources = || -> anyhow::Result<Fixture> {
+        let fixture = unpack(FOURTH_WHOLE)?;
+        // The datasets must not be loaded from their sources instead.
+        fixture.remove("source")?;
+        fixture.remove("files")?;
+        Ok(fixture)
+    };
+    with_copy(without_sources, test);
 }
 
 /// The stored member of a compute group is down, and would hold the version back.
