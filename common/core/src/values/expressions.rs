@@ -70,6 +70,16 @@ pub fn map_keeping_names(
     })
 }
 
+/// The type of the values, also of those in a dictionary.
+///
+/// `Null` where it is not known, which leaves the expression to DataFusion.
+pub fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
+    match expr.get_type(schema) {
+        Ok(DataType::Dictionary(_, values)) => *values,
+        other => other.unwrap_or(DataType::Null),
+    }
+}
+
 /// Whether computing an expression may raise an error for some row.
 pub fn may_fail(expr: &Expr, schema: &DFSchema) -> bool {
     let fails = |e: &Expr| {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_core::{calendar::instants::on_arrays, schema::item_of, storable::INTERVAL};
 use arrow::{
     array::{Array, ArrayRef, AsArray, make_array},
+    compute::cast,
     datatypes::{DataType, Decimal256Type, FieldRef, IntervalMonthDayNano, IntervalMonthDayNanoType, i256},
 };
 use datafusion::{common::Result, logical_expr::ScalarUDF};
@@ -104,6 +105,7 @@ impl Leaves {
             DataType::LargeList(item) => DataType::LargeList(inner(item)),
             DataType::FixedSizeList(item, size) => DataType::FixedSizeList(inner(item), *size),
             DataType::Struct(fields) => DataType::Struct(fields.iter().map(inner).collect()),
+            DataType::Dictionary(_, values) if self.of_type(values) != **values => self.of_type(values),
             other => other.clone(),
         }
     }
@@ -115,6 +117,9 @@ impl Leaves {
         let to = self.of_type(values.data_type());
         if to == *values.data_type() {
             return Ok(Arc::clone(values));
+        }
+        if let DataType::Dictionary(_, own) = values.data_type() {
+            return self.of_array(&cast(values, own)?);
         }
         let data = values.to_data();
         let children = data.child_data().iter().map(|child| Ok(self.of_array(&make_array(child.clone()))?.to_data()));

@@ -1,22 +1,15 @@
 //! PostgreSQL's types of numbers.
 use ancho_core::dialect::{NUMERIC, Numeral, QUOTIENT};
+pub(crate) use ancho_core::expressions::type_of;
 use arrow::datatypes::{DataType, TimeUnit, i256};
 use datafusion::{
     common::{DFSchema, ScalarValue},
-    logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, cast, lit, type_coercion::binary::type_union_coercion},
+    logical_expr::{BinaryExpr, Expr, Operator, cast, lit, type_coercion::binary::type_union_coercion},
 };
 
 /// A `NUMERIC` that holds any integer.
 pub(super) const WHOLE: DataType = DataType::Decimal128(20, 0);
 const MAX_DIGITS: usize = 38;
-
-/// `Null` where it is not known, which leaves the expression to DataFusion.
-pub(crate) fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
-    match expr.get_type(schema) {
-        Ok(DataType::Dictionary(_, values)) => *values,
-        other => other.unwrap_or(DataType::Null),
-    }
-}
 
 pub(super) fn is_exact(data_type: &DataType) -> bool {
     data_type.is_integer() || data_type.is_decimal()

@@ -2,7 +2,11 @@
 //! in `min`, `max` and the orders and partitions of calls. The binder marks all others, so that they are not measured.
 use std::{mem::take, sync::Arc};
 
-use ancho_core::{dialect::SqlDialect, expressions::compares, tree::PlanTree};
+use ancho_core::{
+    dialect::SqlDialect,
+    expressions::{self, compares},
+    tree::PlanTree,
+};
 use ancho_semantics::exact::interval_length::{BY_FIELDS, by_fields, has_intervals};
 use datafusion::{
     arrow::datatypes::DataType,
@@ -11,7 +15,7 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     },
     error::Result,
-    logical_expr::{Aggregate, Distinct, Expr, ExprSchemable, LogicalPlan, WindowFrameBound, WindowFrameUnits},
+    logical_expr::{Aggregate, Distinct, Expr, LogicalPlan, WindowFrameBound, WindowFrameUnits},
 };
 
 use super::returns_intervals;
@@ -21,7 +25,7 @@ pub(super) fn type_of(value: &Expr, schema: &DFSchema) -> DataType {
     match value {
         Expr::Alias(alias) => type_of(&alias.expr, schema),
         Expr::ScalarFunction(call) if call.name() == BY_FIELDS => DataType::Null,
-        other => other.get_type(schema).unwrap_or(DataType::Null),
+        other => expressions::type_of(other, schema),
     }
 }
 
@@ -122,5 +126,25 @@ fn mark_group(key: &mut Expr, schema: &DFSchema) {
     if !matches!(key, Expr::GroupingSet(_)) && has_intervals(&type_of(key, schema)) {
         let (table, name) = key.qualified_name();
         *key = by_fields().call(vec![take(key).unalias()]).alias_qualified(table, name);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_core::storable::INTERVAL;
+    use datafusion::{
+        arrow::datatypes::{Field, Schema},
+        logical_expr::col,
+    };
+
+    use super::*;
+
+    #[test]
+    fn intervals_in_a_dictionary_are_measured() {
+        let field = Field::new_dictionary("v", DataType::Int32, INTERVAL, true);
+        let schema = DFSchema::try_from(Schema::new(vec![field])).unwrap();
+        let mut key = col("v");
+        assert!(crate::logical::intervals::measure_keys([&mut key], &schema));
+        assert!(type_of(&key, &schema).is_decimal());
     }
 }
