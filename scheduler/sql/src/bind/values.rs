@@ -73,6 +73,9 @@ impl Binder<'_> {
                     self.seek_in_assignment(&value.expr, &targets[at], scope, value.span)?;
                 }
                 let value = self.with_typed_cases(value.of_row("VALUES")?)?;
+                if let Some(targets) = targets {
+                    return Ok(below_own_cast(value, targets[at].data_type()));
+                }
                 Ok(if role == Role::Start && self.is_postgresql() { unconstrained(value, &none) } else { value })
             });
             rows.push(cells.collect::<Result<Vec<_>>>()?);
@@ -147,4 +150,11 @@ impl Binder<'_> {
         });
         Ok(typed?.data)
     }
+}
+
+/// [`assign_inserted`](crate::dialect::assign_inserted) converts in the topmost cast of a cell by the session's dialect, so
+/// that must not be a written one, which may have another dialect. A parameter does need it, once it has a value.
+fn below_own_cast(cell: Expr, to: &DataType) -> Expr {
+    let is_written = matches!(&cell, Expr::Cast(own) if own.field.data_type() == to);
+    if is_written && !has(&cell, |part| matches!(part, Expr::Placeholder(_))) { cast(cell, to.clone()) } else { cell }
 }

@@ -189,6 +189,11 @@ pub fn assign_inserted(dialect: SqlDialect, rows: LogicalPlan) -> Result<Logical
     fn assign(dialect: SqlDialect, value: &mut Expr, schema: &DFSchema) -> Result<()> {
         match value {
             Expr::Alias(alias) => assign(dialect, &mut alias.expr, schema)?,
+            // It only hid a written cast.
+            Expr::Cast(Cast { expr, field }) if matches!(&**expr, Expr::Cast(own) if own.field.data_type() == field.data_type()) =>
+            {
+                *value = std::mem::take(&mut **expr);
+            }
             Expr::Cast(Cast { expr, field }) => {
                 **expr = prepared(dialect, std::mem::take(&mut **expr), field.data_type(), schema)?
             }

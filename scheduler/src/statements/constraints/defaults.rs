@@ -64,10 +64,8 @@ pub(crate) fn for_keyword(column: &Field, sql: &str) -> String {
         time if time.is_temporal() && written.parse::<i64>().is_ok() => format!("arrow_cast({written}, '{time}')"),
         list @ DataType::List(_) if written.starts_with('\'') => sql_type(list)
             .map_or_else(|| text::isolated(sql), |list| dialect.expression(&format!("CAST(({written}) AS {list})"))),
-        // 0.3.0 converted a string with an offset to UTC. The insert would take a plain cast for its own, and drop the offset.
-        local @ (DataType::Date32 | DataType::Timestamp(_, None))
-            if dialect == SqlDialect::FormerAncho && written.trim_start_matches("CAST(").starts_with('\'') =>
-        {
+        // 0.3.0 converted a string with an offset to UTC.
+        local @ (DataType::Date32 | DataType::Timestamp(_, None)) if dialect == SqlDialect::FormerAncho => {
             format!("arrow_cast({}, '{local}')", text::isolated(sql))
         }
         _ => text::isolated(sql),
