@@ -18,7 +18,9 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult},
     },
     error::Result,
-    logical_expr::{Aggregate, Distinct, Expr, LogicalPlan, utils::merge_schema},
+    logical_expr::{
+        Aggregate, Distinct, Expr, LogicalPlan, WindowFrame, WindowFrameBound, WindowFrameUnits, utils::merge_schema,
+    },
 };
 
 use self::{
@@ -70,7 +72,11 @@ fn in_keys(node: &mut LogicalPlan, schema: &DFSchema) -> Result<bool> {
             }
             is_changed
         }
-        LogicalPlan::RecursiveQuery(query) if query.is_distinct && returns_intervals(&query.static_term) => {
+        LogicalPlan::RecursiveQuery(query)
+            if query.is_distinct
+                && returns_intervals(&query.static_term)
+                && !former::are_marked(&query.static_term) =>
+        {
             return Err(not_by_length("a recursive UNION", "write UNION ALL, or carry extract(epoch FROM …)").into());
         }
         _ => false,
@@ -99,6 +105,11 @@ fn measure_keys<'k>(keys: impl IntoIterator<Item = &'k mut Expr>, schema: &DFSch
         (*key, is_changed) = (interval_length().call(vec![take(key)]), true);
     }
     is_changed
+}
+
+fn has_range_offset(frame: &WindowFrame) -> bool {
+    let is_offset = |bound: &WindowFrameBound| !bound.is_unbounded() && *bound != WindowFrameBound::CurrentRow;
+    frame.units == WindowFrameUnits::Range && (is_offset(&frame.start_bound) || is_offset(&frame.end_bound))
 }
 
 fn not_by_length(what: &str, remedy: &str) -> Error {

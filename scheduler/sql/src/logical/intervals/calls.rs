@@ -11,13 +11,12 @@ use datafusion::{
     common::{DFSchema, ScalarValue},
     error::Result,
     logical_expr::{
-        AggregateUDF, Expr, LogicalPlan, Projection, Subquery, WindowFrameBound, WindowFrameUnits,
-        WindowFunctionDefinition, cast,
+        AggregateUDF, Expr, LogicalPlan, Projection, Subquery, WindowFunctionDefinition, cast,
         expr::{InSubquery, ScalarFunction, SetComparison, WindowFunction},
     },
 };
 
-use super::{former::type_of, measure_keys, not_by_length};
+use super::{former::type_of, has_range_offset, measure_keys, not_by_length};
 
 /// Makes the topmost operator go by length. Returns whether it changed.
 pub(super) fn measure(expr: &mut Expr, schema: &DFSchema) -> Result<bool> {
@@ -173,12 +172,7 @@ fn in_window(call: &mut WindowFunction, schema: &DFSchema) -> Result<bool> {
         return Err(not_by_length(&format!("this {name} over a window"), "use GROUP BY in a subquery").into());
     }
     let in_order = measure_keys(params.order_by.iter_mut().map(|key| &mut key.expr), schema);
-    let frame = &params.window_frame;
-    let is_offset = |bound: &WindowFrameBound| !bound.is_unbounded() && *bound != WindowFrameBound::CurrentRow;
-    if in_order
-        && frame.units == WindowFrameUnits::Range
-        && (is_offset(&frame.start_bound) || is_offset(&frame.end_bound))
-    {
+    if in_order && has_range_offset(&params.window_frame) {
         let message = "RANGE with an offset is not supported for intervals; order by extract(epoch FROM …)";
         return Err(Error::unsupported(message).into());
     }

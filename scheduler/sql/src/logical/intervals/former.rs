@@ -15,10 +15,10 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     },
     error::Result,
-    logical_expr::{Aggregate, Distinct, Expr, LogicalPlan, WindowFrameBound, WindowFrameUnits},
+    logical_expr::{Aggregate, Distinct, Expr, GroupingSet, LogicalPlan, Projection},
 };
 
-use super::returns_intervals;
+use super::{has_range_offset, returns_intervals};
 
 /// The type of a value, unless it is marked.
 pub(super) fn type_of(value: &Expr, schema: &DFSchema) -> DataType {
@@ -67,7 +67,7 @@ pub(crate) fn in_operands(expr: &mut Expr, dialect: SqlDialect, schema: &DFSchem
         Expr::ScalarFunction(call) if matches!(call.name(), "greatest" | "least" | "nullif") => {
             mark(&mut call.args, true, schema);
         }
-        // The arguments of `grouping` must stay the keys, and a plain sum compares nothing.
+        // The arguments of `grouping` are marked with the keys, and a plain sum compares nothing.
         Expr::AggregateFunction(call) if call.func.name() != "grouping" => {
             let (name, params) = (call.func.name(), &mut call.params);
             let has_keys = !params.distinct && !call.func.supports_within_group_clause();
@@ -78,10 +78,7 @@ pub(crate) fn in_operands(expr: &mut Expr, dialect: SqlDialect, schema: &DFSchem
         }
         Expr::WindowFunction(call) => {
             let (is_measured, params) = (is_measured(call.fun.name()), &mut call.params);
-            let is_offset = |bound: &WindowFrameBound| !bound.is_unbounded() && *bound != WindowFrameBound::CurrentRow;
-            let frame = &params.window_frame;
-            let has_offset = frame.units == WindowFrameUnits::Range
-                && (is_offset(&frame.start_bound) || is_offset(&frame.end_bound));
+            let has_offset = has_range_offset(&params.window_frame);
             mark(&mut params.args, is_measured, schema);
             mark(&mut params.partition_by, is_postgresql, schema);
             mark(params.order_by.iter_mut().map(|key| &mut key.expr), is_postgresql && !has_offset, schema);
@@ -98,8 +95,7 @@ pub(crate) fn in_keys(plan: LogicalPlan, views: &[LogicalPlan]) -> Result<Logica
         }
         match &mut node {
             LogicalPlan::Distinct(Distinct::All(rows)) if returns_intervals(rows) => {
-                let mut keys = Vec::from_iter(rows.schema().columns().into_iter().map(Expr::Column));
-                keys.iter_mut().for_each(|key| mark_group(key, rows.schema()));
+                let keys = marked_columns(rows);
                 node = LogicalPlan::Aggregate(Aggregate::try_new(Arc::clone(rows), keys, Vec::new())?);
             }
             LogicalPlan::Distinct(Distinct::On(rows)) => {
@@ -107,7 +103,13 @@ pub(crate) fn in_keys(plan: LogicalPlan, views: &[LogicalPlan]) -> Result<Logica
                 mark(rows.on_expr.iter_mut().chain(order), false, rows.input.schema());
             }
             LogicalPlan::Aggregate(groups) => {
-                groups.group_expr.iter_mut().for_each(|key| mark_group(key, groups.input.schema()));
+                let tested = groups.aggr_expr.iter_mut().flat_map(tested_keys);
+                groups.group_expr.iter_mut().chain(tested).for_each(|key| mark_group(key, groups.input.schema()));
+            }
+            LogicalPlan::RecursiveQuery(query) if query.is_distinct && returns_intervals(&query.static_term) => {
+                let start = Arc::clone(&query.static_term);
+                query.static_term =
+                    Arc::new(LogicalPlan::Projection(Projection::try_new(marked_columns(&start), start)?));
             }
             LogicalPlan::Sort(sort) => mark(sort.expr.iter_mut().map(|key| &mut key.expr), true, sort.input.schema()),
             LogicalPlan::Join(join) => {
@@ -121,11 +123,41 @@ pub(crate) fn in_keys(plan: LogicalPlan, views: &[LogicalPlan]) -> Result<Logica
     .data()
 }
 
+fn marked_columns(rows: &LogicalPlan) -> Vec<Expr> {
+    let mut keys = Vec::from_iter(rows.schema().columns().into_iter().map(Expr::Column));
+    keys.iter_mut().for_each(|key| mark_group(key, rows.schema()));
+    keys
+}
+
+/// Whether these rows have no intervals but marked ones.
+pub(super) fn are_marked(rows: &LogicalPlan) -> bool {
+    let LogicalPlan::Projection(rows) = rows else { return false };
+    !rows.expr.iter().any(|value| has_intervals(&type_of(value, rows.input.schema())))
+}
+
+/// The arguments of `grouping`, which must equal the keys.
+fn tested_keys(call: &mut Expr) -> &mut [Expr] {
+    match call {
+        Expr::Alias(alias) => tested_keys(&mut alias.expr),
+        Expr::AggregateFunction(call) if call.func.name() == "grouping" => call.params.args.as_mut_slice(),
+        _ => &mut [],
+    }
+}
+
 /// The key keeps its name.
 fn mark_group(key: &mut Expr, schema: &DFSchema) {
-    if !matches!(key, Expr::GroupingSet(_)) && has_intervals(&type_of(key, schema)) {
-        let (table, name) = key.qualified_name();
-        *key = by_fields().call(vec![take(key).unalias()]).alias_qualified(table, name);
+    match key {
+        Expr::GroupingSet(GroupingSet::Rollup(keys) | GroupingSet::Cube(keys)) => {
+            keys.iter_mut().for_each(|key| mark_group(key, schema));
+        }
+        Expr::GroupingSet(GroupingSet::GroupingSets(sets)) => {
+            sets.iter_mut().flatten().for_each(|key| mark_group(key, schema));
+        }
+        _ if has_intervals(&type_of(key, schema)) => {
+            let (table, name) = key.qualified_name();
+            *key = by_fields().call(vec![take(key).unalias()]).alias_qualified(table, name);
+        }
+        _ => {}
     }
 }
 
