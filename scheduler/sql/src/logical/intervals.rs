@@ -36,6 +36,7 @@ pub fn measure(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut is_regrouped = false;
     plan.transform_plans_up(|node| {
         let node = if is_regrouped { node.recompute_schema()? } else { node };
+        let Transformed { data: node, transformed: has_volatile, .. } = groups::computed_once(node)?;
         let schema = merge_schema(&node.inputs());
         let mut node = try_changed(node, |mut expr| {
             let is_changed = calls::measure(&mut expr, &schema)?;
@@ -45,7 +46,7 @@ pub fn measure(plan: LogicalPlan) -> Result<LogicalPlan> {
         if let Some(grouped) = regrouped(&node.data)? {
             (node.data, is_regrouped) = (grouped, true);
         }
-        node.transformed |= is_regrouped;
+        node.transformed |= is_regrouped || has_volatile;
         Ok(node)
     })
     .data()

@@ -136,8 +136,15 @@ fn in_list_function(call: &mut ScalarFunction, schema: &DFSchema) -> Result<bool
 /// Gives `min` or `max` of intervals their length as a second argument, and returns the function that takes it.
 fn with_key(function: &str, arguments: &mut Vec<Expr>, schema: &DFSchema) -> Result<Option<Arc<AggregateUDF>>> {
     let ("min" | "max", [value]) = (function, arguments.as_slice()) else { return Ok(None) };
-    if !has_intervals(&type_of(value, schema)) || value.is_volatile() {
+    if !has_intervals(&type_of(value, schema)) {
         return Ok(None);
+    }
+    if value.is_volatile() {
+        return Err(not_by_length(
+            &format!("{function} of a volatile value over a window"),
+            "compute it in a subquery",
+        )
+        .into());
     }
     arguments.push(value.clone());
     aggregate(&format!("{function}_by")).map(Some)

@@ -1,14 +1,17 @@
 //! Aggregation by intervals. Equally long ones are one group, which shows one of them as it is: 30 days are no month in a calendar.
 use std::{mem::take, sync::Arc};
 
-use ancho_core::tree::Tree;
+use ancho_core::{expressions::map_keeping_names, tree::Tree};
 use ancho_semantics::{
     exact::interval_length::{from_sortable, has_intervals, interval_length, sortable},
     functions::postgresql::aggregate,
     workarounds::functions::row_number,
 };
 use datafusion::{
-    common::{Column, DFSchema, tree_node::Transformed},
+    common::{
+        Column, DFSchema,
+        tree_node::{Transformed, TreeNodeRecursion},
+    },
     error::Result,
     logical_expr::{
         Aggregate, Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, Projection, WindowFunctionDefinition,
@@ -20,6 +23,38 @@ use datafusion::{
 };
 
 use super::{calls::picks_by_order, former::type_of, measure_keys, not_by_length};
+
+/// Computes the volatile intervals of an aggregate below it, since going by length needs each of them twice.
+pub(super) fn computed_once(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Aggregate(old) = &node else { return Ok(Transformed::no(node)) };
+    let input = Arc::clone(&old.input);
+    let name = |at: usize| format!("__ancho_volatile_{at}");
+    let mut values: Vec<Expr> = Vec::new();
+    let mut node = map_keeping_names(node, |expr| {
+        expr.transform_down(|part| {
+            if matches!(part, Expr::Alias(_) | Expr::AggregateFunction(_)) {
+                return Ok(Transformed::no(part));
+            }
+            if !part.is_volatile() || !is_measured(&part, input.schema()) {
+                return Ok(Transformed::new(part, false, TreeNodeRecursion::Jump));
+            }
+            // Grouping sets and `grouping` repeat a key.
+            let at = values.iter().position(|known| *known == part).unwrap_or(values.len());
+            if at == values.len() {
+                values.push(part);
+            }
+            Ok(Transformed::yes(column(name(at))))
+        })
+    })?;
+    if let LogicalPlan::Aggregate(new) = &mut node.data
+        && !values.is_empty()
+    {
+        let added = values.into_iter().enumerate().map(|(at, value)| value.alias(name(at)));
+        let all = input.schema().columns().into_iter().map(Expr::Column).chain(added).collect();
+        new.input = Arc::new(LogicalPlan::Projection(Projection::try_new(all, input)?));
+    }
+    Ok(Transformed::new_transformed(node.data, node.transformed))
+}
 
 /// A plan with the aggregate's columns, unless the aggregate is right as it is.
 pub(super) fn by_length(old: &Aggregate) -> Result<Option<LogicalPlan>> {
@@ -86,9 +121,8 @@ fn column(name: String) -> Expr {
     Expr::Column(Column::from_name(name))
 }
 
-/// A volatile key cannot be computed twice.
 fn is_measured(key: &Expr, schema: &DFSchema) -> bool {
-    has_intervals(&type_of(key, schema)) && !key.is_volatile()
+    has_intervals(&type_of(key, schema))
 }
 
 fn key_of(key: Expr, schema: &DFSchema) -> Expr {
