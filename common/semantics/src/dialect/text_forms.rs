@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ancho_core::{
+    calendar::offsets::changing_zone,
     expressions::{columns_of, try_changed},
     literals,
 };
@@ -15,7 +16,7 @@ use datafusion::{
     },
 };
 
-use super::spellings::respell;
+use super::{spellings, time::offsets};
 use crate::udf::Udf;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -69,6 +70,12 @@ impl ReadTextForms {
         };
         Ok(true)
     }
+}
+
+/// An element as Arrow reads it, also at a local time that its zone skips or repeats.
+fn respell(text: &str, to: &DataType) -> Option<String> {
+    let spelled = spellings::respell(text, to);
+    changing_zone(to).and_then(|zone| offsets::instant(spelled.as_deref().unwrap_or(text), &zone)).or(spelled)
 }
 
 fn is_string(data_type: &DataType) -> bool {

@@ -196,6 +196,8 @@ fn days_can_be_added_across_changes_of_the_offset() {
                 "SELECT k FROM said WHERE t IN ('2024-10-27 02:30', TIMESTAMPTZ '2024-03-31 02:30') ORDER BY k",
                 "1,2",
             ),
+            Gives("SELECT to_unixtime(('{2024-03-31 02:30:00}'::timestamptz[])[1])", "1711848600"),
+            Gives("SELECT t = (concat('{', s, '}')::timestamptz[])[1] FROM said", "true,true,true"),
             Gives("SELECT in_dialect('postgresql', t = s::timestamptz) FROM said", "true,true,true"),
             Gives("SELECT count(in_dialect('ancho 0.3', TRY_CAST(s AS TIMESTAMPTZ))) FROM said", "1"),
             Gives(

@@ -57,7 +57,7 @@ pub fn as_it_is(value: Expr) -> Expr {
 }
 
 /// The time in UTC of a local one, if Arrow would not find it.
-fn instant(text: &str, zone: &Tz) -> Option<String> {
+pub(crate) fn instant(text: &str, zone: &Tz) -> Option<String> {
     let respelled = Kind::WrittenInstant.normalize(text);
     let text = respelled.as_deref().unwrap_or(text);
     if string_to_datetime(zone, text).is_ok_and(|read| read.timestamp() < LISTED_UNTIL) {
