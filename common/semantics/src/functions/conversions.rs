@@ -7,6 +7,7 @@ use ancho_core::{
     calendar::{
         infinity::around,
         instants::{SECOND, datetime, nanoseconds, nanoseconds_of, to_ticks},
+        offsets::without_offset,
     },
     convert::type_name,
 };
@@ -20,7 +21,7 @@ use super::{
     date_formats::{read_all, write_all},
     dates::moments,
     foreign_formats::{snowflake_reader, snowflake_writer},
-    postgresql::{text_form, without_offset},
+    postgresql::text_form,
     row::{map_rows, map_to_texts},
     scalar::{
         Scalar,

@@ -8,8 +8,8 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-pub use ancho_core::calendar::offsets::without_offset;
 use ancho_core::{
+    calendar::offsets::without_offset,
     dialect::{NUMERIC, QUOTIENT},
     error::Error,
     postgres::{Encoder, Format, PgType},

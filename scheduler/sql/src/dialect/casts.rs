@@ -2,16 +2,13 @@
 use std::sync::Arc;
 
 use ancho_core::{
-    calendar::infinity,
+    calendar::{infinity, offsets::without_offset},
     dialect::{Declared, NUMERIC, SqlDialect},
     postgres::{Base, PgType},
 };
 use ancho_semantics::{
     dialect::time::infinite_functions::Operation,
-    functions::{
-        casts::without_rounding,
-        postgresql::{Function, without_offset},
-    },
+    functions::{casts::without_rounding, postgresql::Function},
 };
 use arrow::datatypes::{DataType, FieldRef, TimeUnit};
 use datafusion::{
@@ -23,7 +20,7 @@ use datafusion::{
 use super::{
     arrays,
     numbers::{WHOLE, replace, text_of, type_of, with_scale, without_exponent},
-    time_casts::{assignable, check_assignment},
+    time_casts::{assignable, check_assignment, is_local},
     times,
 };
 use crate::logical::text_types::declared::of_cast;
@@ -55,7 +52,7 @@ pub(super) fn converted(value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
     {
         let exact = DataType::Timestamp(TimeUnit::Microsecond, zone.clone());
         converted(cast(converted(value, &exact, schema), exact), to, schema)
-    } else if from.is_string() && is_local_time(to) {
+    } else if from.is_string() && is_local(to) {
         match text_of(&value) {
             Some(text) => lit(without_offset(text)),
             None => Function::WithoutOffset.call(vec![value]),
@@ -75,10 +72,6 @@ pub(super) fn with_dimensions(to: &DataType, from: &DataType) -> DataType {
         }
         _ => to.clone(),
     }
-}
-
-pub(super) fn is_local_time(data_type: &DataType) -> bool {
-    matches!(data_type, DataType::Date32 | DataType::Timestamp(_, None))
 }
 
 /// The text of a value, unless the engine's is the same.

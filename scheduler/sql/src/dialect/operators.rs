@@ -2,12 +2,13 @@
 use std::{slice, sync::Arc};
 
 use ancho_core::{
+    calendar::offsets::without_offset,
     dialect::{Declared, NUMERIC, NUMERIC_SCALE},
     expressions::compares,
 };
 use ancho_semantics::functions::{
     json,
-    postgresql::{Function, call, without_offset},
+    postgresql::{Function, call},
 };
 use arrow::datatypes::{DataType, Field, TimeUnit};
 use datafusion::{
@@ -17,11 +18,12 @@ use datafusion::{
 };
 
 use super::{
-    casts::{as_text, declared, is_local_time},
+    casts::{as_text, declared},
     comparisons,
     guards::guarded,
     jsonb::{canonical, is_json, is_jsonb},
     numbers::{cast_in_place, is_exact, narrow, replace, text_of, type_of, widen_constants},
+    time_casts::is_local,
 };
 
 pub(super) fn binary(mut binary: BinaryExpr, schema: &DFSchema) -> Result<Expr> {
@@ -141,7 +143,7 @@ pub(super) fn compare(value: &mut Expr, others: &mut [Expr], schema: &DFSchema) 
     } else {
         for other in others {
             if let Some(text) = text_of(other).filter(|text| without_offset(text) != *text)
-                && is_local_time(&type_of(value, schema))
+                && is_local(&type_of(value, schema))
             {
                 *other = lit(without_offset(text));
             }
