@@ -103,6 +103,9 @@ impl Binder<'_> {
             }
             TableFactor::Derived { subquery, alias, .. } => {
                 let rows = self.query(subquery, Role::Inner, outer)?;
+                if alias.is_none() && self.has_subqueries {
+                    return rows.qualified(&self.hidden_name("derived"));
+                }
                 self.derived(rows, alias.as_ref())
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {

@@ -224,6 +224,8 @@ struct Binder<'a> {
     calls_in_from: Vec<String>,
     /// The names by which the query of that `FROM` may mean the rows of its tables.
     whole_rows: HashSet<String>,
+    /// Whether that query has a subquery, whose columns may be joined to those of the `FROM`.
+    has_subqueries: bool,
     /// The names of the fields of each kind of row that the statement makes.
     row_types: HashSet<Vec<String>>,
     numbers: Numbers,
@@ -269,6 +271,7 @@ impl<'a> Binder<'a> {
             subquery_types: Vec::new(),
             calls_in_from: Vec::new(),
             whole_rows: HashSet::new(),
+            has_subqueries: false,
             row_types: HashSet::new(),
             numbers: Numbers::Exact,
             naming: Naming::default(),

@@ -32,6 +32,8 @@ use crate::ast::named_windows::Windows;
 pub(super) const HIDDEN: &str = "__ancho";
 /// How the names begin that a plan has for the columns which the user may not read.
 const DENIED: &str = "__ancho_denied";
+/// How the names begin that a plan has for the tables without an alias.
+const DERIVED: &str = "__ancho_derived";
 
 /// A column as a statement sees it.
 #[derive(Debug, Clone)]
@@ -191,6 +193,19 @@ impl Relation {
         let key = before.map(|key| key.iter().map(|part| Column::new(Some(table.clone()), &part.name)).collect());
         called.columns.iter_mut().for_each(|column| column.key.clone_from(&key));
         Ok(called)
+    }
+
+    /// With a table for each column in the plan, which statements do not see. DataFusion joins a subquery to these rows, and
+    /// would take a column without a table for that of the subquery too.
+    pub(super) fn qualified(mut self, name: &str) -> Result<Self> {
+        if self.columns.iter().all(|own| own.column.relation.is_some()) {
+            return Ok(self);
+        }
+        let plan = LogicalPlan::SubqueryAlias(SubqueryAlias::try_new(Arc::new(self.plan), TableReference::bare(name))?);
+        for (own, now) in self.columns.iter_mut().zip(plan.schema().columns()) {
+            (own.column, own.key) = (now, None);
+        }
+        Ok(Self { plan, columns: self.columns })
     }
 
     /// As the result of a function, which is scalar if it has one column.
@@ -440,8 +455,10 @@ impl Binder<'_> {
     fn reference(&mut self, column: &ScopeColumn, name: &str, level: &Scope<'_>, depth: usize) -> Result<Expr> {
         let value = if depth == 0 { column.value() } else { self.as_outer(column.value(), level)? };
         let is_hidden = column.column.relation.as_ref().is_some_and(|table| table.table().starts_with(HIDDEN));
-        Ok(match self.naming.is_on && (column.column.name != name || (is_hidden && column.table.is_none())) {
-            true => value.alias_qualified(column.table.clone(), name),
+        let table = column.table.as_ref().filter(|table| !table.table().starts_with(DERIVED));
+        let is_renamed = column.column.name != name || (is_hidden && table != column.column.relation.as_ref());
+        Ok(match self.naming.is_on && is_renamed {
+            true => value.alias_qualified(table.cloned(), name),
             false => value,
         })
     }

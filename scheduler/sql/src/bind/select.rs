@@ -28,7 +28,7 @@ use super::{
 use crate::{
     ast::{casts, named_windows, short_clauses},
     dialect::{comparisons::without_text_casts, refusals},
-    syntax::contains,
+    syntax::{contains, is_subquery},
 };
 
 /// The clauses after `FROM`.
@@ -133,6 +133,14 @@ fn change_of(select: &ast::Select) -> Option<&str> {
     }
 }
 
+fn has_table_without_alias(from: &ast::TableWithJoins) -> bool {
+    let mut tables = std::iter::once(&from.relation).chain(from.joins.iter().map(|join| &join.relation));
+    tables.any(|table| match table {
+        ast::TableFactor::NestedJoin { table_with_joins, .. } => has_table_without_alias(table_with_joins),
+        other => matches!(other, ast::TableFactor::Derived { alias: None, .. }),
+    })
+}
+
 impl Binder<'_> {
     pub(super) fn select(
         &mut self,
@@ -157,8 +165,11 @@ impl Binder<'_> {
         let has_outer_join = select.from.iter().any(has_outer_join);
         let whole_rows = if has_outer_join { self.row_names(select, ordering.keys) } else { HashSet::new() };
         let outer_rows = std::mem::replace(&mut self.whole_rows, whole_rows);
+        let has_subqueries = select.from.iter().any(has_table_without_alias)
+            && (contains(select, is_subquery) || ordering.keys.iter().any(|key| contains(&key.expr, is_subquery)));
+        let outer_subqueries = std::mem::replace(&mut self.has_subqueries, has_subqueries);
         let (rows, windows) = (self.from(&select.from, outer)?, named_windows::defined(select)?);
-        self.whole_rows = outer_rows;
+        (self.whole_rows, self.has_subqueries) = (outer_rows, outer_subqueries);
         let is_planned = |item: &SelectItem| matches!(item, SelectItem::UnnamedExpr(own) if contains(own, |part| matches!(part, ast::Expr::Cast { .. })));
         let outer_casts = take(&mut self.naming.casts);
         if !self.is_postgresql() && select.projection.iter().any(is_planned) {
