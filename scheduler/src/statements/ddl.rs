@@ -12,6 +12,7 @@ use ancho_core::{
 };
 use ancho_planner::{
     catalog::{
+        collations,
         definition::{new_table, stored_schema, with_storable_types},
         files, table_name, time_zone,
     },
@@ -40,6 +41,7 @@ use datafusion::{
 use super::{
     arrow_types,
     constraints::{
+        collated::check_order,
         declare::{Declarations, check_name},
         names::stored_key_name,
     },
@@ -123,7 +125,10 @@ pub async fn create_request(
     }
     check_new_partitions(&table.name.to_string(), 0, table.partitions.len())?;
     ancho_planner::catalog::aggregates::check_filters(session, &table.schema.0, &table.params)?;
-    Box::pin(declarations.add_to(session, &mut table)).await?;
+    let collated = collations::declared_in(&details);
+    Box::pin(check_order(session, &table.schema.0, collated.clone(), &table.partition_spec.expressions)).await?;
+    let over_row = collations::over_row(session, collated);
+    Box::pin(declarations.add_to(&over_row, &mut table)).await?;
     super::indexes::tuning::store(details, &mut table)?;
     let table =
         NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };

@@ -7,7 +7,7 @@ use ancho_core::{
     sql_text::Text,
 };
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::definition::new_table;
+use ancho_planner::catalog::{collations, definition::new_table};
 use ancho_sql::parse::statement::{after_keywords, end, table, takes};
 use datafusion::logical_expr::sqlparser::{
     ast::{Expr, ObjectName},
@@ -17,6 +17,7 @@ use datafusion::logical_expr::sqlparser::{
 use futures::FutureExt;
 
 use super::{
+    constraints::collated::check_order,
     ddl,
     positions::{checked, in_expression},
 };
@@ -64,7 +65,7 @@ fn expressions(parser: &mut Parser<'_>) -> Result<Vec<Expr>, String> {
 }
 
 async fn set(engine: &StatementContext, name: &TableName, expressions: &[Expr], caller: &Caller) -> Result<()> {
-    let requested = engine.attempts(|state, _| async move {
+    let requested = engine.attempts(|state, attempt| async move {
         let table = existing(&state, name)?;
         if table.dataset.is_some() {
             let text =
@@ -77,6 +78,9 @@ async fn set(engine: &StatementContext, name: &TableName, expressions: &[Expr], 
         };
         let spec = checked(expressions, |expr| in_expression(expr, &table.schema.0), partitioned)?.partition_spec;
         super::stored_sql::check_partitioning(&state, &spec)?;
+        check_order(attempt.session(), &table.schema.0, collations::declared(&table), &spec.expressions)
+            .boxed()
+            .await?;
         routes(&state, &table)?;
         Ok((table.id, relayout::request(engine, &table, spec.clone(), false).boxed().await?, spec))
     });

@@ -35,13 +35,18 @@ pub(crate) struct ComputedKeys {
 }
 
 impl ComputedKeys {
+    /// The text of each key in a stored list.
+    pub(crate) fn split(list: &str) -> Result<Vec<String>> {
+        match text::parse(&format!("({list}, NULL)"))? {
+            SqlExpr::Tuple(keys) => Ok(Vec::from_iter(keys.iter().take(keys.len() - 1).map(text::to_sql))),
+            _ => Err(Error::internal("the keys of a unique index cannot be read")),
+        }
+    }
+
     /// `None` for a constraint of another kind.
     pub(crate) async fn of(session: &SessionState, table: &Schema, constraint: &Constraint) -> Result<Option<Self>> {
         let ConstraintKind::UniqueKeys(list) = constraint.kind() else { return Ok(None) };
-        let keys = match text::parse(&format!("({list}, NULL)"))? {
-            SqlExpr::Tuple(keys) => Vec::from_iter(keys.iter().take(keys.len() - 1).map(text::to_sql)),
-            _ => return Err(Error::internal("the keys of a unique index cannot be read")),
-        };
+        let keys = Self::split(list)?;
         let read = table.fields().iter().filter(|field| constraint.columns.contains(field.name()));
         let input = nullable(&read.cloned().collect::<Vec<FieldRef>>());
         let sql = Vec::from_iter(keys.iter().map(String::as_str));

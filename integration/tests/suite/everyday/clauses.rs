@@ -133,6 +133,18 @@ const COLLATIONS: Steps = &[
     ("SELECT max(s) FROM de", Ok("b")),
     (r#"ALTER TABLE de ALTER COLUMN s TYPE TEXT COLLATE "de_DE""#, Ok("")),
     ("SELECT max(s) FROM de", UNORDERED),
+    (r#"CREATE TABLE no (s TEXT COLLATE "de_DE" CHECK (s < 'b'))"#, UNORDERED),
+    (r#"CREATE TABLE no (s TEXT COLLATE "de_DE", g BOOLEAN GENERATED ALWAYS AS (s < 'b') STORED)"#, UNORDERED),
+    (r#"CREATE TABLE no (s TEXT COLLATE "de_DE") PARTITION BY (s < 'b')"#, UNORDERED),
+    ("ALTER TABLE like_de PARTITION BY (s < 'b')", UNORDERED),
+    ("ALTER TABLE like_de ADD CHECK (s < 'b')", UNORDERED),
+    ("ALTER TABLE like_de ADD CHECK (s < 'b') NOT VALID", UNORDERED),
+    ("ALTER TABLE like_de ADD g TEXT GENERATED ALWAYS AS (least(s, 'b')) STORED", UNORDERED),
+    (r#"ALTER TABLE like_de ADD z TEXT COLLATE "sv_SE" CHECK (z < 'b')"#, UNORDERED),
+    ("CREATE UNIQUE INDEX ON like_de (k) WHERE s < 'b'", UNORDERED),
+    (r#"ALTER TABLE like_de ADD CHECK (s COLLATE "C" < 'b' AND s <> '' AND plain < 'b')"#, Ok("")),
+    (r#"ALTER TABLE like_de ALTER COLUMN plain TYPE TEXT COLLATE "de_DE""#, UNORDERED),
+    ("INSERT INTO like_de VALUES (1, 'Z', 'Z')", Ok("")),
 ];
 
 /// PostgreSQL would not run the actions of foreign keys after these.

@@ -7,7 +7,7 @@ use ancho_sql::passes::{Catalog, FoundFunction};
 use datafusion::{
     common::{ScalarValue, TableReference},
     execution::SessionState,
-    logical_expr::Expr,
+    logical_expr::{Expr, LogicalPlan},
     sql::parser::Statement,
 };
 
@@ -55,9 +55,8 @@ impl Catalog for Definitions {
         session_functions::keyed_value(call, session.config().get_extension::<Topology>()?.state.policy_settings())
     }
 
-    fn has_collations(&self, session: &SessionState) -> bool {
-        let topology = session.config().get_extension::<Topology>();
-        topology.is_some_and(|own| own.state.tables.values().any(|table| !collations::declared(table).is_empty()))
+    fn has_collations(&self, session: &SessionState, plan: &LogicalPlan) -> bool {
+        collations::are_scanned(plan, session)
     }
 
     fn enum_type(&self, session: &SessionState, name: &TableReference) -> Option<Labels> {

@@ -300,8 +300,7 @@ impl Binder<'_> {
             return unsupported(format!("strings sort by their bytes, as with COLLATE \"C\"; COLLATE {collation}"));
         }
         let value = self.expr(value, scope)?;
-        let overrides = self.catalog.as_ref().is_some_and(|catalog| catalog.has_collations(self.session));
-        Ok(if overrides { collations::by_bytes(value, scope.schema) } else { value })
+        Ok(if self.has_collations() { collations::by_bytes(value, scope.schema) } else { value })
     }
 
     /// The forms whose operands may give a type to the string literals among them.

@@ -99,7 +99,9 @@ impl Binder<'_> {
                 self.named_table(&table_name(name)?)?.aliased(alias.as_ref())
             }
             TableFactor::Table { .. } | TableFactor::Function { .. } | TableFactor::UNNEST { .. } => {
-                self.table_function(table, outer)
+                let rows = self.table_function(table, outer)?;
+                self.called_tables.push(rows.plan.clone());
+                Ok(rows)
             }
             TableFactor::Derived { subquery, alias, .. } => {
                 let rows = self.query(subquery, Role::Inner, outer)?;
@@ -131,6 +133,15 @@ impl Binder<'_> {
             (own.other_name, own.reach) = (Some(std::mem::replace(&mut own.name, name)), Reach::Wildcard);
         }
         Ok(rows)
+    }
+
+    /// Whether a table or view of the statement has a column with a collation.
+    pub(super) fn has_collations(&self) -> bool {
+        let Some(catalog) = &self.catalog else { return false };
+        let scans = self.tables.iter().filter_map(|(name, table)| {
+            LogicalPlanBuilder::scan(name.clone(), Arc::clone(table), None).and_then(LogicalPlanBuilder::build).ok()
+        });
+        scans.chain(self.called_tables.iter().cloned()).any(|plan| catalog.has_collations(self.session, &plan))
     }
 
     pub(super) fn table(&self, name: &TableReference) -> Result<Arc<dyn TableSource>> {

@@ -109,8 +109,8 @@ pub trait Catalog: Send + Sync {
         None
     }
 
-    /// Whether a column of any table declares an order other than that of bytes.
-    fn has_collations(&self, _: &SessionState) -> bool {
+    /// Whether a plan scans a table with a column that declares an order other than that of bytes.
+    fn has_collations(&self, _: &SessionState, _: &LogicalPlan) -> bool {
         false
     }
 
@@ -194,6 +194,8 @@ struct Binder<'a> {
     session: &'a SessionState,
     catalog: Option<Arc<Box<dyn Catalog>>>,
     tables: HashMap<ResolvedTableReference, Arc<dyn TableSource>>,
+    /// The results of the table functions so far.
+    called_tables: Vec<LogicalPlan>,
     /// The tables of policies that the user may not read.
     refused: HashMap<ResolvedTableReference, Error>,
     /// The columns that the user may not read, by their names in the plan.
@@ -254,6 +256,7 @@ impl<'a> Binder<'a> {
             session,
             catalog: session.config().get_extension(),
             tables: HashMap::new(),
+            called_tables: Vec::new(),
             refused: HashMap::new(),
             denied: HashMap::new(),
             in_policies_of: Vec::new(),

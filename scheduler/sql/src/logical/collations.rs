@@ -50,11 +50,19 @@ pub type Declarations<'a> = &'a dyn Fn(&TableScan) -> Vec<(String, String)>;
 /// # Errors
 /// `Unsupported`, if it sorts or compares by order what has a declared collation.
 pub fn check(plan: &LogicalPlan, declarations: Declarations<'_>) -> Result<()> {
+    if is_collated(plan, declarations)? { of_columns(plan, &[], declarations).map(drop) } else { Ok(()) }
+}
+
+/// Whether a plan scans a table that has such a column.
+///
+/// # Errors
+/// The plan cannot be walked.
+pub fn is_collated(plan: &LogicalPlan, declarations: Declarations<'_>) -> Result<bool> {
     let walk = plan.apply_plans(|node| {
         let is_collated = matches!(node, LogicalPlan::TableScan(scan) if !declarations(scan).is_empty());
         Ok(if is_collated { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
-    if walk == TreeNodeRecursion::Stop { of_columns(plan, &[], declarations).map(drop) } else { Ok(()) }
+    Ok(walk == TreeNodeRecursion::Stop)
 }
 
 /// Of several operands, the greatest decides.

@@ -8,6 +8,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::WriteId,
 };
+use ancho_planner::catalog::collations;
 use arrow::{array::Array, datatypes::Field};
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::ColumnOption};
 use futures::FutureExt;
@@ -142,7 +143,8 @@ impl Plan {
                 let (columns, others) =
                     (table.altered(&added)?, Vec::from_iter(change.generation.expressions.keys().cloned()));
                 let shape = Shape::of(table).with_columns(&columns);
-                let generated = generated_column(session, shape, (&name, value), &others).boxed().await?;
+                let over_row = collations::over_row(session, collations::declared(table));
+                let generated = generated_column(&over_row, shape, (&name, value), &others).boxed().await?;
                 change.generation.expressions.insert(name.clone(), generated);
             }
             change.base.column = Some((added, WriteId::new()));

@@ -28,6 +28,7 @@ use super::{
 use crate::{
     statements::constraints::{
         alter::{column_command, command_of, drop_index, editable, unchanged},
+        collated,
         declare::{Shape, check_name},
         names::{check_key_name, check_unused, no_constraint, stored_key_name},
         text,
@@ -153,7 +154,13 @@ impl Plan {
             Action::ChangeType { column, using } => {
                 let plain = ColumnDef { options: Vec::new(), ..column.clone() };
                 self.change_type(session, state, &plain, using.as_deref()).boxed().await?;
-                self.keep_collation(session, column)
+                let before = self.commands.len();
+                self.keep_collation(session, column)?;
+                if self.commands.len() == before {
+                    return Ok(());
+                }
+                let name = folded(&column.name);
+                collated::check_column(session, self.table(), &name).boxed().await
             }
             Action::DropNotNull(column) => self.drop_not_null(state, column),
             Action::Edit(edit) => match edit.command(session, state, self.table()).boxed().await? {

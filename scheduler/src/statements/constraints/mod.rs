@@ -1,6 +1,7 @@
 //! Defaults, generated columns, `CHECK` and `UNIQUE` in the statements that declare them. `write` enforces them.
 mod add_column;
 pub(super) mod alter;
+pub(super) mod collated;
 pub(super) mod declare;
 pub(super) mod defaults;
 pub(super) mod foreign_keys;

@@ -11,7 +11,7 @@ use ancho_core::{
     ids::TableId,
 };
 use ancho_frontend::caller::Caller;
-use ancho_planner::options::PlanOptions;
+use ancho_planner::{catalog::collations, options::PlanOptions};
 use futures::FutureExt;
 
 use super::{
@@ -45,8 +45,8 @@ impl StatementContext {
         let state = self.state().await?;
         let table = table_of(&state, id)?;
         let attempt = self.attempt(&state, PlanOptions::default())?;
-        let (name, constraint) =
-            declared.resolve(attempt.session(), Shape::of(table), &table.constraints()?).boxed().await?;
+        let session = collations::over_row(attempt.session(), collations::declared(table));
+        let (name, constraint) = declared.resolve(&session, Shape::of(table), &table.constraints()?).boxed().await?;
         let declare = |state: &ClusterState, now: &Table, change: &mut ConstraintChange| {
             if now.schema != table.schema {
                 return Err(altered(now));
@@ -89,7 +89,8 @@ impl StatementContext {
         let table = table_of(&state, id)?;
         let mut trial = unchanged(table)?;
         let attempt = self.attempt(&state, PlanOptions::default())?;
-        let resolved = Box::pin(declared.resolve(attempt.session(), Shape::of(table), &trial.constraints)).await?;
+        let session = collations::over_row(attempt.session(), collations::declared(table));
+        let resolved = Box::pin(declared.resolve(&session, Shape::of(table), &trial.constraints)).await?;
         let (name, constraint) = (&resolved.0, &resolved.1);
         let declare = |state: &ClusterState, now: &Table, change: &mut ConstraintChange| {
             if now.schema != table.schema {
