@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_core::{
-    dialect::folded,
+    dialect::{SqlDialect, folded},
     error::{Condition, Error},
     limits::{too_complex, watch::checkpoint},
     tree::Tree,
@@ -72,7 +72,14 @@ impl Binder<'_> {
     /// Types the parameters of a whole expression, applies its SQL types, and checks it.
     pub(super) fn finish(&mut self, expr: Expr, written: &ast::Expr, scope: &Scope<'_>) -> Result<Bound> {
         let span = written.span();
-        let expr = self.completed(expr, scope).at(|| span)?;
+        let outer = self.dialect;
+        // A stored expression names its release, which decides what an element of `ARRAY[json]` is.
+        if self.has_text_types && dialect_of(written, outer).is_former() {
+            self.dialect = outer.former();
+        }
+        let completed = self.completed(expr, scope);
+        self.dialect = outer;
+        let expr = completed.at(|| span)?;
         if let Err(BindError { error, .. }) = self.check_types(&expr, written, scope) {
             let was_locating = replace(&mut self.is_locating, true);
             let located = if was_locating { None } else { self.expr(written, scope).err() };
@@ -356,6 +363,11 @@ pub(super) fn locals(arguments: Vec<Expr>) -> Vec<(String, Expr)> {
 /// Refers to an argument of a template, counted from 1.
 pub(super) fn argument(number: usize) -> ast::Expr {
     ast::Expr::Identifier(ast::Ident::new(format!("_{number}")))
+}
+
+/// The innermost dialect that is named around a whole expression.
+fn dialect_of(written: &ast::Expr, outer: SqlDialect) -> SqlDialect {
+    syntax::in_dialect(unnested(written), outer).map_or(outer, |(inner, value)| dialect_of(&value, inner))
 }
 
 pub(super) fn unnested(mut written: &ast::Expr) -> &ast::Expr {
