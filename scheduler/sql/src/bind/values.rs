@@ -25,6 +25,7 @@ use super::{
     scope::{Relation, Scope},
 };
 use crate::dialect::{
+    is_cast_to,
     numbers::{text_of, type_of, unconstrained},
     time_casts::check_assignment,
 };
@@ -155,6 +156,6 @@ impl Binder<'_> {
 /// [`assign_inserted`](crate::dialect::assign_inserted) converts in the topmost cast of a cell by the session's dialect, so
 /// that must not be a written one, which may have another dialect. A parameter does need it, once it has a value.
 fn below_own_cast(cell: Expr, to: &DataType) -> Expr {
-    let is_written = matches!(&cell, Expr::Cast(own) if own.field.data_type() == to);
-    if is_written && !has(&cell, |part| matches!(part, Expr::Placeholder(_))) { cast(cell, to.clone()) } else { cell }
+    let is_settled = is_cast_to(&cell, to) && !has(&cell, |part| matches!(part, Expr::Placeholder(_)));
+    if is_settled { cast(cell, to.clone()) } else { cell }
 }

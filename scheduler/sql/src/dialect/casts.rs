@@ -177,14 +177,17 @@ pub fn assigned(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSche
     if dialect.is_former() && from != *to { without_rounding(value, schema, false) } else { Ok(value) }
 }
 
+pub(crate) fn is_cast_to(value: &Expr, to: &DataType) -> bool {
+    matches!(value, Expr::Cast(own) if own.field.data_type() == to)
+}
+
 /// Converts in the casts by which the binder fits the rows of an `INSERT` to their table.
 pub fn assign_inserted(dialect: SqlDialect, rows: LogicalPlan) -> Result<LogicalPlan> {
     fn assign(dialect: SqlDialect, value: &mut Expr, schema: &DFSchema) -> Result<()> {
         match value {
             Expr::Alias(alias) => assign(dialect, &mut alias.expr, schema)?,
             // It only hid a written cast.
-            Expr::Cast(Cast { expr, field }) if matches!(&**expr, Expr::Cast(own) if own.field.data_type() == field.data_type()) =>
-            {
+            Expr::Cast(Cast { expr, field }) if is_cast_to(expr, field.data_type()) => {
                 *value = std::mem::take(&mut **expr);
             }
             Expr::Cast(Cast { expr, field }) => {

@@ -29,5 +29,5 @@ pub(crate) mod time_casts;
 mod times;
 pub(crate) mod typed;
 
-pub(crate) use self::casts::prepared;
 pub use self::casts::{assign_columns, assign_inserted, assigned};
+pub(crate) use self::casts::{is_cast_to, prepared};
