@@ -242,6 +242,7 @@ mod full {
                     expect(&client, "SELECT count(*) BETWEEN 1001 AND 1999 FROM t", "true").await?;
                     expect(&client, &format!("{SUMS} WHERE k < 1000"), "1000 499500").await?;
                     // A key in the wrong bucket would not be replaced.
+                    execute(&client, "ALTER TABLE t SET (on_conflict = 'replace')").await?;
                     execute(&client, "INSERT INTO t SELECT * FROM range(0, 2000)").await?;
                     expect(&client, SUMS, "2000 1999000").await?;
                 }

@@ -79,7 +79,8 @@ fn plain_numeric_computes_as_in_the_source_and_existing_datasets_keep_their_type
         let named = |name: &str, mode: (&str, &str)| {
             spec(&postgres, "t", mode, "").replace("name: t", &format!("name: {name}"))
         };
-        let (full, append) = (("", "enabled: true"), ("time_column: id,", "refresh_mode: append"));
+        let full = ("", "enabled: true");
+        let append = ("time_column: id,", "refresh_mode: append, write_mode: acceleration");
         let block = "on_schema_change: block,";
         let refreshed = [("refreshed", full), ("blocking", (block, "enabled: true")), ("appending", append)];
         for (name, mode) in refreshed {

@@ -75,7 +75,7 @@ fn apply_warns_whenever_a_change_stream_discards_writes() {
         postgres.execute("CREATE TABLE t (id int PRIMARY KEY, v bigint); INSERT INTO t VALUES (1, 10)").await?;
         let spec = |mode: (&str, &str)| spec(&postgres, "t", mode, "");
         let local = spec(("", "refresh_mode: changes, write_mode: acceleration"));
-        client.apply(&spec(("", FULL))).await?;
+        client.apply(&spec(("", "refresh_mode: full, write_mode: acceleration"))).await?;
         for next in [local.clone(), spec(BACK)] {
             changes(&client, INSERT, 1).await?;
             discards(&client, &next).await?;
