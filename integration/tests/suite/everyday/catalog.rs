@@ -140,6 +140,13 @@ fn days_can_be_added_across_changes_of_the_offset() {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(1).start().await?;
         let steps = [
+            // A column's own zone decides nothing.
+            Runs(
+                r#"CREATE TABLE eve AS
+                   SELECT arrow_cast('2025-12-31T23:30:00Z', 'Timestamp(Microsecond, Some("Europe/Berlin"))') AS ts"#,
+            ),
+            Runs("DELETE FROM eve WHERE ts::date = '2026-01-01'"),
+            Gives("SELECT ts::date FROM eve", "2025-12-31"),
             Runs("SET TIME ZONE 'Europe/Berlin'"),
             Runs("CREATE TABLE z (k INT, t TIMESTAMPTZ NOT NULL) PARTITION BY (bucket(2, k))"),
             Runs(

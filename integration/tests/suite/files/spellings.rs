@@ -283,6 +283,11 @@ pub fn cases() -> Vec<Case> {
         case("no header in COPY").csv("1,10\n2,20\n").copy("k INT, x INT").fails(&["csv_has_header to false"]),
         everywhere("a row of NULLs", "k,x\na,1\n,\nb,2\n").gives("SELECT count(*), count(x) FROM $t", &["3|2"]),
         everywhere("a repeated header", "k,x\na,1\nk,x\nb,2\n").holds(&["a|1", "b|2"]),
+        inferred("a repeated header among strings", "town,kind\nUlm,a\nPisa,b\ntown,kind\nBonn,c")
+            .holds(&["Ulm|a", "Pisa|b", "Bonn|c"])
+            .or_fails(&["line 4"]),
+        inferred("rows above a wider line", "city,n,,\na,1,,\nb,2,,\n,,,\nwho,job,age,town\nBo,x,3,y")
+            .fails(&["csv_skip_rows to 4"]),
         everywhere("two tables", "k,x\na,1\n\nwho,age\nBo,3\n").fails(&["line 4", "csv_skip_rows to 3", "footer to 3"]),
         everywhere("wider metadata", "site,lat,lon\nA7,1.5,2.5\nk,x\na,1\n")
             .holds(&["a|1"])
