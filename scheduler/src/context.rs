@@ -12,7 +12,10 @@ use ancho_core::{
     error::{Error, ErrorKind, Result, is_join_out_of_memory},
     spool::Budget,
 };
-use ancho_exec::plan::{changes::UpdateForm, channels::Channels};
+use ancho_exec::plan::{
+    changes::{KeyRule, UpdateForm},
+    channels::Channels,
+};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
@@ -130,6 +133,8 @@ pub struct StatementContext {
     pub(crate) held: Option<Arc<Held>>,
     /// Set while a statement makes several writes, whose foreign keys are enforced after the last.
     pub(crate) key_work: Option<Arc<KeyWork>>,
+    /// For the plain inserts of a transaction, in place of the table's.
+    pub(crate) key_rule: Option<KeyRule>,
     /// Set while a failed statement is bound again, for the position of its error.
     pub(crate) sought: Option<Arc<Sought>>,
     /// The identity values that the short path drew for the statement before it declined.
@@ -230,6 +235,7 @@ impl Engine {
             kept_files: None,
             held: None,
             key_work: None,
+            key_rule: None,
             sought: None,
             declined_draws: None,
             caller: None,
@@ -620,13 +626,9 @@ impl StatementContext {
                 Some(translation) => (&translation.stored, translation.plan(input, kind.form())?),
                 None => (table, input),
             };
-            let mut write = self
-                .writer
-                .with_log(transaction.log())
-                .with_draws(Draws::of(attempt))
-                .with_policy(policy)
-                .write_within(attempt, (state, stored), input, kind, caller, &staged)
-                .await;
+            let writer = self.writer.with_key_rule(self.key_rule).with_log(transaction.log());
+            let writer = writer.with_draws(Draws::of(attempt)).with_policy(policy);
+            let mut write = writer.write_within(attempt, (state, stored), input, kind, caller, &staged).await;
             if let (Some(translation), Err(failure)) = (&translation, &mut write) {
                 translation.reword(&mut failure.error);
             }

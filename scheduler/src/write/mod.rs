@@ -289,8 +289,8 @@ impl Writer {
     }
 
     /// The same, whose plain inserts follow `rule` whatever the table's options say.
-    pub(crate) fn with_key_rule(&self, rule: KeyRule) -> Self {
-        Self { key_rule: Some(rule), ..self.clone() }
+    pub(crate) fn with_key_rule(&self, rule: impl Into<Option<KeyRule>>) -> Self {
+        Self { key_rule: rule.into(), ..self.clone() }
     }
 
     /// The same for the rows of a copy, which need only the constraints, identities and generated columns of `rules`.

@@ -63,6 +63,15 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("INSERT INTO back VALUES (6)", "!23503 again"),
     ("ALTER TABLE back VALIDATE CONSTRAINT again", "!23503 (p) = (5)"),
     ("DROP TABLE back", "0"),
+    ("CREATE TABLE twice (id INT NOT NULL, p INT) WITH (undo_retention = '1h')", "0"),
+    ("INSERT INTO twice VALUES (1, 1), (1, 2)", "2"),
+    ("DELETE FROM twice WHERE p = 2", "1"),
+    ("ALTER TABLE twice ADD PRIMARY KEY (id)", "0"),
+    ("ALTER TABLE twice SET (on_conflict = 'replace')", "0"),
+    ("ALTER TABLE twice ADD FOREIGN KEY (p) REFERENCES p", "0"),
+    ("RESTORE TABLE twice TO VERSION 1", "!23505 key"),
+    ("SELECT * FROM twice", "1 1"),
+    ("DROP TABLE twice", "0"),
 ];
 
 /// The user sees no row of `hidden`, and cannot read `p`.

@@ -103,15 +103,13 @@ async fn in_place(engine: &StatementContext, name: &TableName, moment: &Moment, 
         let past = caller.await_store(time_travel::open(attempt.session(), name, moment).boxed()).await?;
         let changes = changes_between(&state, &past, &table)?;
         let plan = fitted(attempt.session(), Arc::clone(&past.rows), &table, &changes, Drops::Refuse).boxed().await?;
+        // The rows of another table, or from before the key was added or converted, may repeat it.
         if state.links(table.id).next().is_some() {
+            let mut engine = engine.clone();
+            engine.key_rule = Some(KeyRule::Unique);
             return engine.write_linked(&attempt, (&state, &table), plan, WriteKind::Overwrite, caller).await;
         }
-        // The rows of another table, or from before a copy, may repeat this one's key.
-        let former = state.layout_at(&table, Point::Version(past.version));
-        let was_copied =
-            former.map_or(true, |found| found.is_some_and(|(old, _)| old.primary_key != table.primary_key));
-        let may_repeat = past.table.as_ref().is_none_or(|read| read.id != table.id) || was_copied;
-        let writer = engine.writer().with_key_rule(if may_repeat { KeyRule::Unique } else { KeyRule::LastArrival });
+        let writer = engine.writer().with_key_rule(KeyRule::Unique);
         writer.write(&attempt, &state, &table, plan, WriteKind::Overwrite, caller).await
     });
     restored.await
