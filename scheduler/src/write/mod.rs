@@ -588,13 +588,7 @@ impl Writer {
             self.commit(target, &sent, parts, (&commit, keys.as_ref()), &mut staged, caller).await
         };
         let rows = match ancho_core::trace::Span::child("commit").run(Box::pin(committing)).await {
-            // A concurrent run of the same request may have added the key.
-            Err(error) if error.is_key_taken() && commit.group.is_empty() && caller.may_repeat() => {
-                let state = self.node.linearizable().await?;
-                let written = state.written.repeated(caller.request(), caller.statement())?.ok_or(error)?;
-                self.node.confirm_repeated(written).await?;
-                written.rows
-            }
+            Err(error) if commit.group.is_empty() => self.rows_of_other_run(&error, caller).await?.ok_or(error)?,
             committed => committed?,
         };
         if commit.group.is_empty() && caller.may_repeat() && caller.returned().is_some() {
@@ -611,6 +605,17 @@ impl Writer {
             Some(written) if written.write_id != Some(target.write_id) => Err(not_kept(rows)),
             _ => Ok(()),
         }
+    }
+
+    /// The rows of a concurrent run of the same request, if that may have added the key of this `error`.
+    async fn rows_of_other_run(&self, error: &Error, caller: &Caller) -> Result<Option<u64>> {
+        if !error.is_key_taken() || !caller.may_repeat() {
+            return Ok(None);
+        }
+        let state = self.node.linearizable().await?;
+        let Some(written) = state.written.repeated(caller.request(), caller.statement())? else { return Ok(None) };
+        self.node.confirm_repeated(written).await?;
+        Ok(Some(written.rows))
     }
 
     /// Empties a table, and says how many rows it had.

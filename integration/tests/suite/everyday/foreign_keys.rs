@@ -130,6 +130,15 @@ async fn of_two_writers_one_fails(one: &Client, other: &Client) -> Result<()> {
     Ok(())
 }
 
+/// A request that overlaps its first run is no duplicate.
+async fn a_repeated_request_is_applied_once(client: &Client) -> Result<()> {
+    client.update("CREATE TABLE once (id INT PRIMARY KEY, p INT REFERENCES p)").await?;
+    let named = client.clone().with_header("x-ancho-request-id", "linked")?;
+    let sql = "INSERT INTO once VALUES (1, 1), (2, 1)";
+    futures::try_join!(named.update(sql), named.update(sql), named.update(sql))?;
+    check(client, &[("SELECT count(*) FROM once", "2"), ("DROP TABLE once", "0")]).await
+}
+
 async fn flight_sql_lists_the_key(client: &Client) -> Result<()> {
     let mut flight =
         FlightSqlServiceClient::new(Channel::from_shared(client.url().replace("grpc://", "http://"))?.connect_lazy());
@@ -148,6 +157,7 @@ fn every_way_to_write_is_checked() {
         let client = cluster.client()?;
         check(&client, &[TABLES, STATEMENTS, PRIVILEGES].concat()).await?;
         loads_are_checked(&client).await?;
+        a_repeated_request_is_applied_once(&client).await?;
         flight_sql_lists_the_key(&client).await?;
         of_two_writers_one_fails(&client, &cluster.client()?).await?;
         let shown = first_column(&client.query("SHOW CREATE TABLE c").await?)?.concat();

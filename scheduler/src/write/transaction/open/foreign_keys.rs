@@ -7,7 +7,7 @@ use std::{
 
 use ancho_control::state::{ClusterState, ForeignKey, Table};
 use ancho_core::{compute::workload::Workload, error::Result, ids::TableId};
-use ancho_frontend::caller::Caller;
+use ancho_frontend::{caller::Caller, returned::not_kept};
 use ancho_planner::refusal::PlanResult;
 use futures::FutureExt;
 
@@ -113,7 +113,8 @@ impl Writer {
             }
             Err(failure) => {
                 self.discard_transaction(&mut own).await;
-                Err(failure)
+                let rows = self.rows_of_other_run(&failure.error, caller).boxed().await?.ok_or(failure)?;
+                if caller.returned().is_some() { Err(not_kept(rows).into()) } else { Ok(rows) }
             }
         }
     }
