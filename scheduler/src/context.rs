@@ -666,7 +666,8 @@ impl StatementContext {
             error = crate::write::key_rule::lost_key(error, &table.name.shown());
         }
         let error = self.hide_values(error, &table.name, matches!(kind, WriteKind::Change(_)));
-        crate::write::key_rule::with_remedy(error, state, table, kind)
+        // No option helps a statement that has its own rule.
+        if self.key_rule.is_some() { error } else { crate::write::key_rule::with_remedy(error, state, table, kind) }
     }
 
     /// Runs `work` on the newest state until it does not fail for a reason that passes.
