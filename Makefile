@@ -231,9 +231,9 @@ bench-pipeline: setup-python $(BASELINE) release
 	@sh deploy/setup.sh kafka
 	@"$(CARGO_TARGET_DIR)/release/ancho" bench pipeline --executors $(EXECUTORS) --baseline "$(BASELINE)" $(PIPELINE_ARGS)
 
-bench-storage: setup-python release
+bench-storage: setup-python $(BASELINE) release
 	@sh deploy/setup.sh postgres
-	@"$(CARGO_TARGET_DIR)/release/ancho" bench storage --scale $(SCALE) --executors $(EXECUTORS) $(STORAGE_ARGS)
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench storage --scale $(SCALE) --executors $(EXECUTORS) --baseline "$(BASELINE)" $(STORAGE_ARGS)
 
 check: fmt-check lint
 

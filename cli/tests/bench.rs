@@ -20,6 +20,11 @@ fn bench_with(dir: &Path, arguments: &str) -> (String, Value) {
     (text, serde_json::from_slice(&report).expect("JSON"))
 }
 
+/// The binary of the last release in a full run, or else this one.
+fn baseline() -> String {
+    std::env::var("ANCHO_RELEASED_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_ancho").to_owned())
+}
+
 #[test]
 fn events_are_verified_charted_and_run_by_concurrent_clients() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -195,9 +200,7 @@ mod schema {
 #[cfg(all(target_os = "linux", feature = "kafka"))]
 mod pipeline {
     mod full {
-        use std::env;
-
-        use crate::{aims, bench_with};
+        use crate::{aims, baseline, bench_with};
 
         /// The aims of these sections at the smallest sizes, all of whose answers were right.
         fn aims_of(sections: &str, flags: &str) -> Vec<f64> {
@@ -213,7 +216,7 @@ mod pipeline {
 
         #[test]
         fn paths_agree_with_plain_columns_and_clickhouse_and_load_beside_a_baseline() {
-            let baseline = env::var("ANCHO_RELEASED_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_ancho").to_owned());
+            let baseline = baseline();
             assert_eq!(
                 aims_of("paths,load", &format!("--documents 20000 --baseline {baseline}")),
                 [1.5, 1.0, 1.1, 1.6]
@@ -457,7 +460,8 @@ fn short_measures_each_target_and_its_peers() {
 fn storage_measures_every_section() {
     let dir = tempfile::tempdir().expect("a folder");
     let flags = "--scale 0.001 --buckets 2 --insert-seconds 1 --duration 300ms --data-dir data";
-    let (text, report) = bench_with(dir.path(), &format!("storage {flags}"));
+    let (text, report) = bench_with(dir.path(), &format!("storage {flags} --baseline {}", baseline()));
+    assert!(text.contains("a load with a primary key  "), "{text}");
     assert!(text.starts_with("lineitem at scale 0.001, ") && text.ends_with("failures: 0\n"), "{text}");
     assert_eq!(report["scale"], 0.001);
     assert_eq!(report["executors"], 2);

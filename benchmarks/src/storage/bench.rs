@@ -37,6 +37,8 @@ pub trait Host {
 pub struct ClusterShape {
     /// In place of `--executors`.
     pub executors: Option<usize>,
+    /// The binary of its nodes, in place of this one.
+    pub program: Option<PathBuf>,
     pub scheduler_flags: Vec<String>,
     pub executor_flags: Vec<String>,
 }
@@ -72,6 +74,8 @@ pub struct BenchOptions {
     /// How long each rate is measured, except that of single-row inserts.
     pub duration: Duration,
     pub insert_seconds: u64,
+    /// The binary of an earlier release.
+    pub baseline: Option<PathBuf>,
     /// A directory on the clusters' disk, which the caller removes.
     pub work_dir: PathBuf,
 }

@@ -125,21 +125,8 @@ impl Run<'_> {
             let aim = key.is_empty().then_some(0.7);
             self.add(what, ("rows/s", Better::Higher), ours.rate(), ("duckdb", theirs.rate()), aim)?;
             self.same_rows(table).await?;
-            if !key.is_empty() {
-                self.load_by_sql(&theirs).await?;
-            }
         }
         Ok(())
-    }
-
-    /// Unlike a dataset, a table that SQL creates refuses a repeated key.
-    async fn load_by_sql(&mut self, theirs: &Done) -> anyhow::Result<()> {
-        self.update("CREATE TABLE lineitem_inserted LIKE lineitem_keyed").await?;
-        let (seconds, rows) = self.update("INSERT INTO lineitem_inserted SELECT * FROM lineitem_plain").await?;
-        ensure!(rows == theirs.rows, "{rows} rows inserted and {} by the peer", theirs.rows);
-        self.update("DROP TABLE lineitem_inserted").await?;
-        let ours = Done { seconds, rows };
-        self.add("INSERT with a primary key", ("rows/s", Better::Higher), ours.rate(), ("duckdb", theirs.rate()), None)
     }
 
     /// Of the plain table only: it is loaded first, and its rows are the same in the Parquet file.

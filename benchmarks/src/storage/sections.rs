@@ -29,9 +29,9 @@ pub const SECTIONS: &[Section] = &[
         run: |bench| Box::pin(super::transactions::run(bench)),
     },
     Section {
-        name: "foreign-keys",
-        about: "A load into a table with a foreign key, beside the same load without it",
-        run: |bench| Box::pin(super::foreign_keys::run(bench)),
+        name: "keys",
+        about: "A load with a foreign key, beside one without it; with a primary key, beside --baseline",
+        run: |bench| Box::pin(super::keys::run(bench)),
     },
     Section {
         name: "write-back",

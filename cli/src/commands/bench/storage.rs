@@ -13,7 +13,7 @@ use ancho_macros::async_trait;
 use anyhow::{Context, anyhow};
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
-use super::{Cluster, OutputArgs, cores, stop_cluster, suite::write_file};
+use super::{Cluster, OutputArgs, conditions::program, cores, stop_cluster, suite::write_file};
 use crate::{
     apply,
     commands::{server::stop_signal, up::report},
@@ -43,6 +43,9 @@ pub struct StorageArgs {
     /// How long each other rate is measured
     #[arg(long, value_name = "TIME", default_value = "6s", value_parser = duration)]
     duration: Duration,
+    /// The binary of an earlier release, built with the same profile, that the section `keys` compares with
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
     #[command(flatten)]
     pub(super) output: OutputArgs,
     /// Leave the cluster's directory in place
@@ -68,6 +71,7 @@ pub(super) async fn run(args: StorageArgs, dir: &Path) -> anyhow::Result<()> {
         buckets: args.buckets,
         duration: args.duration,
         insert_seconds: args.insert_seconds,
+        baseline: args.baseline.as_deref().map(|file| program(Some(file))).transpose()?,
         work_dir: work_dir.clone(),
     };
     let host = Processes { dir: dir.to_owned(), executors, keep: args.keep, started: 0, running: Vec::new() };
@@ -109,6 +113,7 @@ impl Host for Processes {
     async fn start(&mut self, shape: &ClusterShape) -> anyhow::Result<storage::Cluster> {
         let executors = shape.executors.unwrap_or(self.executors);
         let mut options = Cluster { dir: &self.dir, executors, streams: None, keep: self.keep }.options();
+        options.program.clone_from(&shape.program);
         self.started += 1;
         if self.started > 1 {
             options.data_dir.as_mut_os_string().push(format!("-{}", self.started));
