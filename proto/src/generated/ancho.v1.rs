@@ -551,6 +551,7 @@ pub mod scheduler_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -777,6 +778,7 @@ pub mod scheduler_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SchedulerServer.
@@ -1259,7 +1261,8 @@ pub struct StageBatch {
     pub partition_id: u64,
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// One or more Arrow record batches in IPC stream format, schema included.
+    /// One or more Arrow record batches in IPC stream format, schema included. From cluster version 4 on it may be
+    /// empty: the sender has no more rows for this partition for now, and the owner ends its file.
     #[prost(bytes = "bytes", tag = "3")]
     pub ipc: ::prost::bytes::Bytes,
     /// The batches do not hold rows to add but name rows to delete, by data file and position.
@@ -1634,6 +1637,7 @@ pub mod executor_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -1935,6 +1939,7 @@ pub mod executor_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ExecutorServer.
@@ -2557,6 +2562,7 @@ pub mod reads_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -2670,6 +2676,7 @@ pub mod reads_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ReadsServer.
@@ -2959,6 +2966,7 @@ pub mod stable_scan_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -3073,6 +3081,7 @@ pub mod stable_scan_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with StableScanServer.
@@ -3259,6 +3268,7 @@ pub mod statistics_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -3377,6 +3387,7 @@ pub mod statistics_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with StatisticsServer.
@@ -3753,6 +3764,7 @@ pub mod forward_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -3872,6 +3884,7 @@ pub mod forward_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ForwardServer.
@@ -4141,6 +4154,7 @@ pub mod transfer_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -4296,6 +4310,7 @@ pub mod transfer_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with TransferServer.
@@ -4589,6 +4604,7 @@ pub mod recovery_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -4704,6 +4720,7 @@ pub mod recovery_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with RecoveryServer.
@@ -4936,6 +4953,7 @@ pub mod lookup_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -5048,6 +5066,7 @@ pub mod lookup_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with LookupServer.
@@ -5226,6 +5245,7 @@ pub mod lookup_stream_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -5326,7 +5346,9 @@ pub mod lookup_stream_client {
                     )
                 })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/ancho.v1.LookupStream/Get");
+            let path = http::uri::PathAndQuery::from_static(
+                "/ancho.v1.LookupStream/Get",
+            );
             let mut req = request.into_streaming_request();
             req.extensions_mut().insert(GrpcMethod::new("ancho.v1.LookupStream", "Get"));
             self.inner.streaming(req, path, codec).await
@@ -5341,6 +5363,7 @@ pub mod lookup_stream_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with LookupStreamServer.
