@@ -246,14 +246,15 @@ impl Feed {
                 }
             }
         }
-        if state.departures != former.departures {
+        let executors = state.executors.changes_since(&former.executors);
+        // A copy is urgent only while the incarnation that asked to stop runs.
+        if state.departures != former.departures || !(executors.is_empty() || state.hand_overs().is_empty()) {
             let moving = state.moves_of(&self.executor).filter_map(|(id, _)| state.find_partition(id));
             found.extend(moving.map(|(table, partition)| (table.id, partition.id)));
         }
         for table in self.tables.keys().filter(|table| snapshot_differs(former, state, **table)) {
             found.extend(self.told_of(*table));
         }
-        let executors = state.executors.changes_since(&former.executors);
         if executors.iter().any(|(_, before, after)| before.map(|e| &e.url) != after.map(|e| &e.url)) {
             found.extend(self.told.keys().copied());
         } else if own {
