@@ -4,13 +4,17 @@ use std::sync::Arc;
 use ancho_connectors::file::failure_reason;
 use ancho_control::state::{ClusterState, Dataset, Table};
 use ancho_core::{
-    error::{Error, Result},
+    error::{Condition, Error, Result},
     ids::TableId,
     spec::{DatasetSpec, settings::keeps_repeats},
     table_options::TableOptions,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
+use datafusion::{
+    functions_aggregate::expr_fn::count,
+    logical_expr::{Expr, ident, lit, utils::conjunction},
+};
 use parking_lot::Mutex;
 
 use super::{
@@ -24,7 +28,7 @@ use super::{
         plan::Planned,
         state::{Maintenance, Stored},
     },
-    selection::Selection,
+    selection::{Selection, with_filter},
     source::Source,
 };
 use crate::{
@@ -157,6 +161,9 @@ impl<'a> Load<'a> {
             (query, positions) = (Some(now), vec![checkpoint.update(state, &table)?]);
         }
         let selection = Selection::new(attempt.session(), self.spec, query.as_ref().unwrap_or(self.source), &table)?;
+        if refuses_repeated_keys(self.spec) {
+            Box::pin(self.check_keys(&attempt, &selection, &table)).await?;
+        }
         let extends = self.spec.appends() && table.load.is_none();
         let whole = !extends || table.version == 0;
         self.source.progress.loading(self.source.rows.filter(|_| whole && !selection.is_filtered()));
@@ -187,6 +194,28 @@ impl<'a> Load<'a> {
         let version = table.version + u64::from(rows > 0 || !extends);
         *self.written.lock() = Some(Written { table: table.id, version, whole });
         Ok(rows)
+    }
+
+    /// Fails if the rows repeat a primary key, since the write of a refresh would keep just one of them.
+    async fn check_keys(&self, attempt: &Attempt, selection: &Selection<'_>, table: &Table) -> PlanResult<()> {
+        const COPIES: &str = "__ancho_copies";
+        let key: Vec<Expr> = table.primary_key.iter().map(ident).collect();
+        // The write has its own error for NULL.
+        let rows = with_filter(selection.rows(None)?, conjunction(key.iter().cloned().map(Expr::is_not_null)))?;
+        let counted = rows.aggregate(key, [count(lit(1_i64)).alias(COPIES)])?;
+        let repeated = counted.filter(ident(COPIES).gt(lit(1_i64)))?.limit(0, Some(1))?.build()?;
+        let caller = self.caller.cloned().unwrap_or_default();
+        let found = caller.unless_gone(attempt.collect(repeated)).await?;
+        if found.iter().all(|batch| batch.num_rows() == 0) {
+            return Ok(());
+        }
+        let text = format!(
+            "the query of {} gives several rows with one primary key ({}); nothing was changed. Choose among them with \
+             DISTINCT ON, name a time_column outside the key to keep the newest, or create the view with another key",
+            self.spec.name,
+            table.primary_key.join(", ")
+        );
+        Err(Error::invalid(text).with(Condition::DuplicateKey).into())
     }
 
     /// Brings the table to the end of its log of changes.
@@ -256,7 +285,17 @@ pub(super) async fn sort(engine: &StatementContext, state: &ClusterState, table:
     }
 }
 
-/// Which row a load keeps where the source repeats a key; `None` without a key.
+/// As for a table made by SQL, a key is a constraint unless a version column asks for upserts. An append needs them.
+fn refuses_repeated_keys(spec: &DatasetSpec) -> bool {
+    let key = &spec.acceleration.primary_key;
+    spec.is_materialized_view()
+        && !spec.appends()
+        && !key.is_empty()
+        && !keeps_repeats(&spec.acceleration.params)
+        && spec.time_column.as_ref().is_none_or(|column| key.contains(column))
+}
+
+/// Which row a load keeps where the source repeats a key; `None` without a key, or if that is an error.
 fn keep_rule(spec: &DatasetSpec) -> Option<String> {
     let key = &spec.acceleration.primary_key;
     let rule = match spec.time_column.as_ref().filter(|column| !key.contains(column)) {
@@ -267,5 +306,5 @@ fn keep_rule(spec: &DatasetSpec) -> Option<String> {
                  row each time"
             .to_owned(),
     };
-    (!key.is_empty()).then_some(rule)
+    (!key.is_empty() && !refuses_repeated_keys(spec)).then_some(rule)
 }

@@ -100,9 +100,24 @@ async fn materialized_views_refresh_as_their_options_say(client: &Client) -> Res
         format!("CREATE MATERIALIZED VIEW counts WITH (refresh_mode = 'append', time_column = 'k'{key}) AS {query}")
     };
     let grouped = "SELECT k, count(*) AS n FROM t GROUP BY k";
-    for query in [grouped, "SELECT k, count(*) OVER (PARTITION BY k) AS n FROM t"] {
+    for query in [
+        grouped,
+        "SELECT k, count(*) OVER (PARTITION BY k) AS n FROM t",
+        "SELECT k, (SELECT count(*) FROM t) AS n FROM t",
+        "SELECT k, k IN (SELECT k + 1 FROM t) AS n FROM t",
+        "SELECT a.k, b.k AS n FROM t a LEFT JOIN t b ON b.k = a.k + 1",
+        "SELECT a.k, b.k AS n FROM t a ASOF JOIN t b ON a.k > b.k",
+        "SELECT k FROM t ORDER BY k DESC LIMIT 1",
+        "SELECT k FROM t a WHERE NOT EXISTS (SELECT 1 FROM t b WHERE b.k > a.k)",
+        "SELECT k FROM t WHERE k NOT IN (SELECT k + 1 FROM t)",
+        "SELECT k FROM t WHERE k IN (SELECT max(k) FROM t)",
+        "SELECT k FROM t EXCEPT SELECT k + 1 FROM t",
+    ] {
         refused(client, &counts("", query), "set primary_key").await?;
     }
+    let monotone = "SELECT DISTINCT a.k FROM t a JOIN t b ON a.k = b.k WHERE a.k IN (SELECT k FROM t)";
+    client.update(&counts("", monotone)).await?;
+    client.update("DROP MATERIALIZED VIEW counts").await?;
     // So would one of a stored view, however far below.
     client.update(&format!("CREATE MATERIALIZED VIEW sums AS {grouped}")).await?;
     client.update("CREATE VIEW of_sums AS SELECT * FROM sums").await?;
@@ -115,6 +130,20 @@ async fn materialized_views_refresh_as_their_options_say(client: &Client) -> Res
         client.update("DROP MATERIALIZED VIEW counts").await?;
     }
     client.update("DROP MATERIALIZED VIEW sums CASCADE").await?;
+    // In the mode `full` a key is a constraint, unless a version column chooses among its rows.
+    let keyed = |more: &str| {
+        format!("CREATE OR REPLACE MATERIALIZED VIEW keyed WITH (primary_key = 'id'{more}) AS SELECT * FROM src")
+    };
+    client.update("CREATE TABLE src AS SELECT 1 AS id, 10 AS v").await?;
+    client.update(&keyed("")).await?;
+    client.update("INSERT INTO src VALUES (1, 20)").await?;
+    for sql in [keyed("").as_str(), "REFRESH MATERIALIZED VIEW keyed"] {
+        refused(client, sql, "several rows with one primary key (id)").await?;
+        is(client, "SELECT sum(v) FROM keyed", 10).await?;
+    }
+    client.update(&keyed(", time_column = 'v'")).await?;
+    is(client, "SELECT sum(v) FROM keyed", 20).await?;
+    client.update("DROP TABLE src CASCADE").await?;
     // A failure keeps the rows, and the next change ends it.
     becomes(client, "SELECT count(*) FROM system.refreshes WHERE table_name = 'live' AND status = 'failed'", 1).await?;
     is(client, "SELECT n FROM live", 0).await?;

@@ -12,6 +12,7 @@ use ancho_core::{
         query::{QueryOwner, StoredQuery},
     },
     storable::INTERVAL,
+    tree::{PlanTree, Tree},
 };
 use ancho_frontend::request::{Principal, RequestContext, Settings};
 use ancho_planner::{
@@ -30,7 +31,10 @@ use ancho_sql::{
     logical::{result_types, text_types},
 };
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema, SchemaRef};
-use datafusion::logical_expr::{Distinct, LogicalPlan};
+use datafusion::{
+    common::{JoinType, tree_node::TreeNodeRecursion},
+    logical_expr::{Distinct, Expr, LogicalPlan, Operator},
+};
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
@@ -111,13 +115,14 @@ pub(crate) fn plan<'a>(
             return Ok(planned);
         }
         let whose = match revises_rows(&planned.query) {
-            true => Some("its aggregates or windows".to_owned()),
+            true => Some("its query".to_owned()),
             false => revising_input(reader, state, spec).await?.map(|name| format!("{name}, which it reads")),
         };
         let Some(whose) = whose else { return Ok(planned) };
         Err(Error::invalid(format!(
-            "{} appends, but new input changes the rows of {whose}, so it would keep both versions; set primary_key to \
-             the columns that identify a row, or refresh_mode to full",
+            "{} appends, but new input can change or remove the rows of {whose}, as with aggregates, windows, outer \
+             joins, LIMIT, EXCEPT and most subqueries, so it could keep two versions of a row; set primary_key to the \
+             columns that identify a row, or refresh_mode to full",
             spec.name
         )))
     })
@@ -204,13 +209,57 @@ fn unchecked<'a>(
     })
 }
 
-/// Whether a new row of its input can change the values of a row that the query has given before.
+/// Whether a new row of its input may change or remove a row that the query has given before. Removing counts, since
+/// `LIMIT 1` and `NOT EXISTS` are ways to choose the newest version of a row.
 fn revises_rows(plan: &LogicalPlan) -> bool {
-    match plan {
-        LogicalPlan::Aggregate(aggregate) if !aggregate.aggr_expr.is_empty() => true,
-        LogicalPlan::Window(_) | LogicalPlan::Distinct(Distinct::On(_)) => true,
-        _ => plan.inputs().into_iter().any(revises_rows),
+    let mut revises = false;
+    let walked = plan.apply_plans(|node| {
+        revises |= !is_monotone(node);
+        Ok(TreeNodeRecursion::Continue)
+    });
+    revises || walked.is_err()
+}
+
+/// Whether this operator is known to only gain rows as long as its inputs and subqueries do.
+fn is_monotone(node: &LogicalPlan) -> bool {
+    let only_gains = match node {
+        LogicalPlan::Filter(filter) => return stays_true(&filter.predicate),
+        LogicalPlan::Aggregate(aggregate) => aggregate.aggr_expr.is_empty(),
+        // An ASOF join is an outer one here, and EXCEPT an anti join.
+        LogicalPlan::Join(join) => matches!(join.join_type, JoinType::Inner | JoinType::LeftSemi | JoinType::RightSemi),
+        LogicalPlan::TableScan(scan) => scan.source.get_logical_plan().is_none_or(|view| !revises_rows(&view)),
+        LogicalPlan::Distinct(Distinct::All(_))
+        | LogicalPlan::EmptyRelation(_)
+        | LogicalPlan::Projection(_)
+        | LogicalPlan::RecursiveQuery(_)
+        | LogicalPlan::Subquery(_)
+        | LogicalPlan::SubqueryAlias(_)
+        | LogicalPlan::Union(_)
+        | LogicalPlan::Unnest(_)
+        | LogicalPlan::Values(_) => true,
+        LogicalPlan::Sort(sort) => sort.fetch.is_none(),
+        _ => false,
+    };
+    only_gains && !node.expressions().iter().any(has_subquery)
+}
+
+/// Whether a condition that holds still does after its subqueries have gained rows.
+fn stays_true(condition: &Expr) -> bool {
+    match condition {
+        Expr::BinaryExpr(both) if matches!(both.op, Operator::And | Operator::Or) => {
+            stays_true(&both.left) && stays_true(&both.right)
+        }
+        Expr::Exists(exists) => !exists.negated,
+        Expr::InSubquery(within) => !within.negated && !has_subquery(&within.expr),
+        other => !has_subquery(other),
     }
+}
+
+fn has_subquery(expr: &Expr) -> bool {
+    let found = expr.exists(|part| {
+        Ok(matches!(part, Expr::Exists(_) | Expr::InSubquery(_) | Expr::ScalarSubquery(_) | Expr::SetComparison(_)))
+    });
+    found.unwrap_or(true)
 }
 
 /// The plain view with the same names. Its columns have no types.
