@@ -70,7 +70,8 @@ pub async fn create_request(
     refuse_unsupported(&create)?;
     // It concerns the session, not the stored table.
     create.on_commit = None;
-    let details = super::indexes::tuning::take(&mut create, SqlDialect::of(session.config()));
+    let with_collate = columns_with_collate(&create);
+    let mut details = super::indexes::tuning::take(&mut create, SqlDialect::of(session.config()));
     let partition_by = create.partition_by.take().map(|all| expressions(&members(*all))).unwrap_or_default();
     let mut params = table_params(std::mem::replace(&mut create.table_options, CreateTableOptions::None))?;
     if let Some(WrappedCollection::NoWrapping(list) | WrappedCollection::Parentheses(list)) = create.cluster_by.take() {
@@ -125,6 +126,11 @@ pub async fn create_request(
     }
     check_new_partitions(&table.name.to_string(), 0, table.partitions.len())?;
     ancho_planner::catalog::aggregates::check_filters(session, &table.schema.0, &table.params)?;
+    for (field, collation) in declared.fields().iter().zip(collations::of_outputs(&create.input, session)?) {
+        if !with_collate.contains(field.name()) {
+            details.tune_column(field.name(), |tuning| tuning.collation = collation);
+        }
+    }
     let collated = collations::declared_in(&details);
     Box::pin(check_order(session, &table.schema.0, collated.clone(), &table.partition_spec.expressions)).await?;
     let over_row = collations::over_row(session, collated);
@@ -133,6 +139,14 @@ pub async fn create_request(
     let table =
         NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };
     Ok(CreateRequest { table, query: has_query.then_some(input) })
+}
+
+/// The columns that do not take the collation of the query.
+fn columns_with_collate(create: &CreateTable) -> Vec<String> {
+    let columns = create.columns.iter();
+    let stated =
+        columns.filter(|column| column.options.iter().any(|given| matches!(given.option, ColumnOption::Collation(_))));
+    stated.map(|column| folded(&column.name)).collect()
 }
 
 /// The name that a statement gives its primary key.

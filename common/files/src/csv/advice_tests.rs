@@ -63,6 +63,8 @@ async fn one_odd_value_does_not_make_a_header_in_silence() {
         ("id,1,2,3\n1,2,2,2\n2,1,3,4\n", ""),
         ("id,400,500\n1,2,3\n2,3,4\n", ""),
         (",0,1\n0,1,2\n1,0,1\n", ""),
+        (",a,b\n0,x,y\n1,z,w\n", ""),
+        (",a,b\n1,x,y\n2,z,w\n", ""),
         ("0,1,target\n1,2,0\n0,1,1\n", ""),
     ])
     .await;
@@ -110,6 +112,9 @@ async fn a_first_line_like_the_rows_is_a_row() {
 async fn a_first_line_that_may_be_the_header_or_a_row_is_refused() {
     for text in [
         ",10\n2,20\n3,30",
+        "Ann,\nBob,2\nCy,3",
+        "Ann,,x\nBob,2024-01-02,y\nCy,2024-01-03,z",
+        ",Ann\n2,Bob\n3,Cy",
         ",5,2024-01-01\n2,6,2024-01-02\n3,7,2024-01-03",
         "1,2,3\n40,50,60\n70,80,90",
         "Ann,1,2,3\nBob,5,9,2",

@@ -63,7 +63,7 @@ pub(super) fn first_record(sample: &Sample) -> First {
     let Some(first) = sample.records.first() else { return First::Header };
     let (mut typed, mut recurring, mut apart) = (0, 0, 0);
     let (mut has_index, mut has_name, mut has_placeholder) = (false, false, false);
-    let mut has_boolean = false;
+    let (mut has_boolean, mut has_gap) = (false, false);
     // Of files that were concatenated.
     let begins_file =
         |row: &Record| row.fields == first.fields || row.fields.first().is_some_and(|own| own.starts_with('\u{feff}'));
@@ -74,9 +74,13 @@ pub(super) fn first_record(sample: &Sample) -> First {
         has_boolean |= is_boolean(name) && values.iter().filter(|value| is_boolean(value)).count() * 2 > kinds.len();
         let is_most = |of: &Kind| kinds.iter().filter(|kind| *kind == of).count() * 2 > kinds.len();
         match (kind(name), [Kind::Number, Kind::Digits].into_iter().find(is_most)) {
-            // The unnamed index of pandas and R.
-            (None, _) if index == 0 && name.is_empty() && kinds.len() == values.len() => has_index = true,
-            (None, _) => {}
+            (None, below) => {
+                // The unnamed index of pandas and R.
+                let is_index = index == 0 && name.is_empty() && kinds.len() == values.len();
+                let is_missing = name.is_empty() || (is_null_marker(name) && !is_placeholder(name));
+                has_index |= is_index;
+                has_gap |= is_missing && below.is_some() && !(is_index && numbers_rows(&values));
+            }
             (Some(own), Some(below)) if own == below => {
                 typed += usize::from(!is_year(name) || values.iter().all(|value| is_year(value)));
                 apart += usize::from(is_apart(name, &values));
@@ -103,23 +107,30 @@ pub(super) fn first_record(sample: &Sample) -> First {
     let is_numbered = (has_index || numbers.len() > 1)
         && !numbers.is_empty()
         && numbers.iter().zip(0_u32..).all(|(number, position)| *number == f64::from(position));
+    // A missing value above numbers or dates is what a row would have.
+    let may_be_row = has_gap && !first.filled().any(is_year);
     if has_name {
         let is_header = typed == 0 || is_pivot || is_numbered || has_series(first);
         if is_header && !has_boolean { First::Header } else { First::Doubtful }
     } else if has_index {
-        if (typed == 0 || is_numbered) && !has_boolean { First::Header } else { First::Ambiguous }
+        if ((typed == 0 && !may_be_row) || is_numbered) && !has_boolean { First::Header } else { First::Ambiguous }
     } else if is_like_rows {
         // As in `1,2,3,>3`.
         let has_classes = has_placeholder && numbers.len() > 1 && numbers.is_sorted_by(|a, b| a < b);
         let has_names = has_classes || is_series || is_calendar || (is_pivot && has_pattern && next.is_some());
         if has_names { First::Ambiguous } else { First::Row }
-    } else if recurring > 0 {
+    } else if recurring > 0 || may_be_row {
         First::Ambiguous
     } else if first.filled().filter_map(kind).any(|kind| kind != Kind::Text) {
         First::Doubtful
     } else {
         First::Unknown
     }
+}
+
+/// pandas begins at 0, and leaves out the numbers of filtered rows. R counts from 1.
+fn numbers_rows(values: &[&str]) -> bool {
+    values.first() == Some(&"0") || values.iter().zip(1_usize..).all(|(value, row)| value.parse::<usize>() == Ok(row))
 }
 
 /// Whether a record names several columns, each in its own way.

@@ -72,6 +72,13 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("RESTORE TABLE twice TO VERSION 1", "!23505 key"),
     ("SELECT * FROM twice", "1 1"),
     ("DROP TABLE twice", "0"),
+    ("CREATE TABLE wide (id INT PRIMARY KEY)", "0"),
+    ("CREATE TABLE narrow (w SMALLINT CONSTRAINT small REFERENCES wide ON UPDATE CASCADE)", "0"),
+    ("INSERT INTO wide VALUES (1)", "1"),
+    ("INSERT INTO narrow VALUES (1)", "1"),
+    ("UPDATE wide SET id = 100000", "!22003 foreign key small of table narrow (w)"),
+    ("DROP TABLE narrow", "0"),
+    ("DROP TABLE wide", "0"),
 ];
 
 /// The user sees no row of `hidden`, and cannot read `p`.

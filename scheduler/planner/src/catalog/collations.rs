@@ -54,6 +54,14 @@ pub(super) fn are_scanned(plan: &LogicalPlan, session: &SessionState) -> bool {
     collations::is_collated(plan, &|scan: &TableScan| of_scan(scan, session)).unwrap_or(true)
 }
 
+/// The collation of each column of a plan of the binder. Empty if its tables declare none.
+///
+/// # Errors
+/// It depends on the order of such a column.
+pub fn of_outputs(plan: &LogicalPlan, session: &SessionState) -> Result<Vec<Option<String>>> {
+    collations::of_outputs(plan, &|scan: &TableScan| of_scan(scan, session))
+}
+
 /// Refuses a plan of the binder that depends on the order of such a column.
 pub(crate) fn check(plan: &LogicalPlan, session: &SessionState) -> Result<()> {
     if session.config().get_extension::<OnlyDefining>().is_some() {

@@ -50,7 +50,20 @@ pub type Declarations<'a> = &'a dyn Fn(&TableScan) -> Vec<(String, String)>;
 /// # Errors
 /// `Unsupported`, if it sorts or compares by order what has a declared collation.
 pub fn check(plan: &LogicalPlan, declarations: Declarations<'_>) -> Result<()> {
-    if is_collated(plan, declarations)? { of_columns(plan, &[], declarations).map(drop) } else { Ok(()) }
+    of_outputs(plan, declarations).map(drop)
+}
+
+/// The collation that each column of a plan of the binder has from its tables. Empty if they declare none.
+///
+/// # Errors
+/// As [`check`].
+pub fn of_outputs(plan: &LogicalPlan, declarations: Declarations<'_>) -> Result<Vec<Option<String>>> {
+    let all = if is_collated(plan, declarations)? { of_columns(plan, &[], declarations)? } else { Vec::new() };
+    let name = |own: Collation| match own {
+        Collation::Declared { name, .. } => Some(name),
+        Collation::Unstated | Collation::Bytes => None,
+    };
+    Ok(all.into_iter().map(name).collect())
 }
 
 /// Whether a plan scans a table that has such a column.

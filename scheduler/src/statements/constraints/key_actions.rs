@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, KeyAction, Link, Table};
 use ancho_core::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::TableId,
     row_ids,
 };
@@ -164,7 +164,14 @@ impl StatementContext {
                     }
                     let (changes, form) = changes_of(attempt, &state, link, action, lost).boxed().await?;
                     let (table, kind) = ((&*state, &**link.child), WriteKind::Change(form));
-                    engine.stage_linked(work, attempt, table, changes, kind, &caller.unnamed()).await.map(drop)
+                    let staged = engine.stage_linked(work, attempt, table, changes, kind, &caller.unnamed()).await;
+                    staged.map(drop).map_err(|failed| {
+                        if failed.error.kind != ErrorKind::OutOfRange {
+                            return failed;
+                        }
+                        let (child, columns) = (link.child.name.shown(), link.key.columns.join(", "));
+                        failed.context(&format!("foreign key {} of table {child} ({columns})", link.name))
+                    })
                 };
                 acting.boxed()
             });
