@@ -9,12 +9,9 @@ use ancho_core::{
     spec::{DatasetSpec, settings::keeps_repeats},
     table_options::TableOptions,
 };
+use ancho_exec::plan::changes::KeyRule;
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
-use datafusion::{
-    functions_aggregate::expr_fn::count,
-    logical_expr::{Expr, ident, lit, utils::conjunction},
-};
 use parking_lot::Mutex;
 
 use super::{
@@ -28,7 +25,7 @@ use super::{
         plan::Planned,
         state::{Maintenance, Stored},
     },
-    selection::{Selection, with_filter},
+    selection::Selection,
     source::Source,
 };
 use crate::{
@@ -161,9 +158,6 @@ impl<'a> Load<'a> {
             (query, positions) = (Some(now), vec![checkpoint.update(state, &table)?]);
         }
         let selection = Selection::new(attempt.session(), self.spec, query.as_ref().unwrap_or(self.source), &table)?;
-        if refuses_repeated_keys(self.spec) {
-            Box::pin(self.check_keys(&attempt, &selection, &table)).await?;
-        }
         let extends = self.spec.appends() && table.load.is_none();
         let whole = !extends || table.version == 0;
         self.source.progress.loading(self.source.rows.filter(|_| whole && !selection.is_filtered()));
@@ -185,37 +179,21 @@ impl<'a> Load<'a> {
             }
         };
         let kind = if extends { WriteKind::Extend(&self.dataset) } else { self.replacing(&self.dataset) };
-        let (writer, caller) =
-            (self.engine.writer().with_positions(positions), self.caller.cloned().unwrap_or_default());
-        let rows = writer.write(&attempt, state, &table, plan, kind, &caller).await?;
+        let rule = refuses_repeated_keys(self.spec).then_some(KeyRule::Unique);
+        let writer = self.engine.writer().with_positions(positions).with_key_rule(rule);
+        let caller = self.caller.cloned().unwrap_or_default();
+        let rows = writer.write(&attempt, state, &table, plan, kind, &caller).await.map_err(|mut failure| {
+            if rule.is_some() && failure.error.has_condition(Condition::DuplicateKey) && failure.error.is_key_taken() {
+                failure.error.message += REPEATED_KEY_REMEDY;
+            }
+            failure
+        })?;
         if let Some(received) = received {
             received.count_superseded(&table.name.to_string(), rows);
         }
         let version = table.version + u64::from(rows > 0 || !extends);
         *self.written.lock() = Some(Written { table: table.id, version, whole });
         Ok(rows)
-    }
-
-    /// Fails if the rows repeat a primary key, since the write of a refresh would keep just one of them.
-    async fn check_keys(&self, attempt: &Attempt, selection: &Selection<'_>, table: &Table) -> PlanResult<()> {
-        const COPIES: &str = "__ancho_copies";
-        let key: Vec<Expr> = table.primary_key.iter().map(ident).collect();
-        // The write has its own error for NULL.
-        let rows = with_filter(selection.rows(None)?, conjunction(key.iter().cloned().map(Expr::is_not_null)))?;
-        let counted = rows.aggregate(key, [count(lit(1_i64)).alias(COPIES)])?;
-        let repeated = counted.filter(ident(COPIES).gt(lit(1_i64)))?.limit(0, Some(1))?.build()?;
-        let caller = self.caller.cloned().unwrap_or_default();
-        let found = caller.unless_gone(attempt.collect(repeated)).await?;
-        if found.iter().all(|batch| batch.num_rows() == 0) {
-            return Ok(());
-        }
-        let text = format!(
-            "the query of {} gives several rows with one primary key ({}); nothing was changed. Choose among them with \
-             DISTINCT ON, name a time_column outside the key to keep the newest, or create the view with another key",
-            self.spec.name,
-            table.primary_key.join(", ")
-        );
-        Err(Error::invalid(text).with(Condition::DuplicateKey).into())
     }
 
     /// Brings the table to the end of its log of changes.
@@ -284,6 +262,9 @@ pub(super) async fn sort(engine: &StatementContext, state: &ClusterState, table:
         tracing::warn!(dataset = %table.name, %error, "the loaded rows could not be sorted; run OPTIMIZE TABLE");
     }
 }
+
+const REPEATED_KEY_REMEDY: &str = ". Choose among the query's rows with DISTINCT ON, name a time_column outside the key to \
+                                   keep the newest, or create the view with another key";
 
 /// As for a table made by SQL, a key is a constraint unless a version column asks for upserts. An append needs them.
 fn refuses_repeated_keys(spec: &DatasetSpec) -> bool {

@@ -288,7 +288,7 @@ impl Writer {
         Self { positions, ..self.clone() }
     }
 
-    /// The same, whose plain inserts follow `rule` whatever the table's options say.
+    /// The same, whose plain inserts and whole loads follow `rule` whatever the table's options say.
     pub(crate) fn with_key_rule(&self, rule: impl Into<Option<KeyRule>>) -> Self {
         Self { key_rule: rule.into(), ..self.clone() }
     }

@@ -76,7 +76,7 @@ impl Delivery {
 type Routed = (BTreeMap<PartitionId, SentRows>, UnsentRows);
 
 impl Writer {
-    /// The target, with the key rule of the table or of this writer if the write is a plain insert.
+    /// The target, with the key rule of this writer for a plain insert or a whole load, or else of the table for the former.
     fn keyed(
         &self,
         mut target: Arc<WriteTarget>,
@@ -84,9 +84,12 @@ impl Writer {
         caller: &Caller,
     ) -> Arc<WriteTarget> {
         let of_table = || super::key_rule::of(&self.node.state(), table, caller.context().settings.dialect());
-        if kind.is_plain_insert()
-            && let Some(rule) = self.key_rule.or_else(of_table)
-        {
+        let rule = match kind {
+            WriteKind::Refresh(_) | WriteKind::Reload(..) => self.key_rule,
+            _ if kind.is_plain_insert() => self.key_rule.or_else(of_table),
+            _ => None,
+        };
+        if let Some(rule) = rule {
             Arc::make_mut(&mut target).key_rule = rule;
         }
         target

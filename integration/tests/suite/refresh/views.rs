@@ -138,7 +138,7 @@ async fn materialized_views_refresh_as_their_options_say(client: &Client) -> Res
     client.update(&keyed("")).await?;
     client.update("INSERT INTO src VALUES (1, 20)").await?;
     for sql in [keyed("").as_str(), "REFRESH MATERIALIZED VIEW keyed"] {
-        refused(client, sql, "several rows with one primary key (id)").await?;
+        refused(client, sql, "Choose among the query's rows").await?;
         is(client, "SELECT sum(v) FROM keyed", 10).await?;
     }
     client.update(&keyed(", time_column = 'v'")).await?;
