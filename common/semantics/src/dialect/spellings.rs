@@ -7,7 +7,6 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-#[doc(inline)]
 use ancho_core::{
     calendar::{
         written_dates::{self, padded},

@@ -44,6 +44,7 @@ pub(crate) fn rewrite(sql: &mut Statement) {
         dialect: SqlDialect::parsing(),
         has_no_columns,
         defines_columns,
+        depth: 0,
         reads_indexes: false,
         reads_names: false,
     };
@@ -78,6 +79,8 @@ struct Forms {
     /// Otherwise `current_schema` may be a column in the dialect `ancho`.
     has_no_columns: bool,
     defines_columns: bool,
+    /// How many expressions are around the visited one.
+    depth: usize,
     reads_indexes: bool,
     reads_names: bool,
 }
@@ -141,7 +144,13 @@ impl VisitorMut for Forms {
         ControlFlow::Continue(())
     }
 
+    fn pre_visit_expr(&mut self, _: &mut Expr) -> ControlFlow<()> {
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        self.depth -= 1;
         match expr {
             Expr::Function(call) => {
                 remove_schema(&mut call.name);
@@ -157,11 +166,11 @@ impl VisitorMut for Forms {
                     *expr = character;
                 }
             }
-            // Only in a query does `COLLATE "C"` override a column's collation.
+            // After a whole default or key, `COLLATE "C"` decides no comparison.
             Expr::Collate { expr: operand, collation } => {
                 remove_schema(collation);
                 let is_bytes = ["C", "POSIX", "ucs_basic"].into_iter().any(|name| is_named(collation, &[name]));
-                if is_named(collation, &["default"]) || (is_bytes && self.defines_columns) {
+                if is_named(collation, &["default"]) || (is_bytes && self.defines_columns && self.depth == 0) {
                     *expr = std::mem::replace(&mut **operand, number(0));
                 }
             }

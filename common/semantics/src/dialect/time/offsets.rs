@@ -70,8 +70,16 @@ pub(crate) fn instant(text: &str, zone: &Tz) -> Option<String> {
 }
 
 fn as_local_function() -> Arc<ScalarUDF> {
-    let local = |text: &str| Some(without_offset(text)).filter(|local| local.len() < text.len()).map(str::to_owned);
-    let invoke = move |call: ScalarFunctionArgs| on_arrays(&call.args, |texts| respelled(&texts[0], &local));
+    let invoke = |call: ScalarFunctionArgs| {
+        // The cast respells a string, but not the items of a list.
+        let is_list = call.args[0].data_type().is_nested();
+        let local = |text: &str| {
+            let local = without_offset(text);
+            let spelled = if is_list { Kind::WrittenTime.normalize(local) } else { None };
+            spelled.or_else(|| (local.len() < text.len()).then(|| local.to_owned()))
+        };
+        on_arrays(&call.args, |texts| respelled(&texts[0], &local))
+    };
     Udf::of_any(AS_LOCAL, 1, |types| Ok(types[0].clone()), invoke).adding_no_nulls().named_as_argument().function()
 }
 
