@@ -15,7 +15,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("INSERT INTO parents VALUES (1)", "SQLSTATE 23505"),
     ("SELECT word FROM words ORDER BY word", "SQLSTATE 0A000"),
     ("INSERT INTO rounded (x) VALUES (8.6)", "SQLSTATE 23514"),
-    ("SELECT * FROM erased FOR VERSION AS OF 1", "version 1"),
+    ("SELECT * FROM erased FOR VERSION AS OF 1", "was purged"),
     ("DELETE FROM keyed", "write_mode: acceleration"),
 ];
 
