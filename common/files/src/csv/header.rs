@@ -77,7 +77,8 @@ pub(super) fn first_record(sample: &Sample) -> First {
             (None, below) => {
                 // The unnamed index of pandas and R.
                 let is_index = index == 0 && name.is_empty() && kinds.len() == values.len();
-                let is_missing = name.is_empty() || (is_null_marker(name) && !is_placeholder(name));
+                // Other signs, such as `#` and `%`, name columns.
+                let is_missing = is_null_marker(name) || ["", "-", "--", "?", "NaN", "nan"].contains(&name);
                 has_index |= is_index;
                 has_gap |= is_missing && below.is_some() && !(is_index && numbers_rows(&values));
             }
@@ -108,7 +109,7 @@ pub(super) fn first_record(sample: &Sample) -> First {
         && !numbers.is_empty()
         && numbers.iter().zip(0_u32..).all(|(number, position)| *number == f64::from(position));
     // A missing value above numbers or dates is what a row would have.
-    let may_be_row = has_gap && !first.filled().any(is_year);
+    let may_be_row = (has_gap || has_placeholder) && !first.filled().any(is_year);
     if has_name {
         let is_header = typed == 0 || is_pivot || is_numbered || has_series(first);
         if is_header && !has_boolean { First::Header } else { First::Doubtful }
