@@ -1,9 +1,8 @@
 //! `CREATE`, `REFRESH`, `ALTER` and `DROP MATERIALIZED VIEW`.
 use std::sync::Arc;
 
-use ancho_control::state::{ClusterState, Command, DropBehavior, Table, TableName, View, definitions::Step};
+use ancho_control::state::{ClusterState, Command, DropBehavior, Table, TableName, definitions::Step};
 use ancho_core::{
-    dialect::SqlDialect,
     error::{Condition, Error, Result},
     ids::TableId,
     release::ClusterVersion,
@@ -11,10 +10,10 @@ use ancho_core::{
         DatasetSpec,
         query::{QueryOwner, StoredQuery},
     },
-    sql_text::{Text, quoted_identifier, significant},
+    sql_text::{Text, significant},
 };
 use ancho_frontend::{caller::Caller, request::Principal};
-use ancho_planner::catalog::{collations, files, names::Names, views::ViewQuery};
+use ancho_planner::catalog::names::Names;
 use ancho_sql::parse::statement::{table, takes, whole};
 use datafusion::logical_expr::sqlparser::{
     ast::{CreateTableOptions, ObjectName, Spanned, SqlOption},
@@ -199,7 +198,6 @@ async fn definition(
         return Err(Error::unsupported("a materialized view cannot be temporary, or read a temporary table or view"));
     }
     let view = create.planned(engine, state).await?;
-    refuse_collations(engine, state, &view).boxed().await?;
     let current = engine.request.current_user();
     let owner = match &engine.request.principal {
         _ if current != engine.request.principal.name() => {
@@ -230,19 +228,6 @@ async fn definition(
     spec.settle_sql(&[], state.cluster_version() >= ClusterVersion::V5)?;
     engine.request.notices.add_all(&warnings);
     Ok(spec)
-}
-
-/// The view's table would not have the collation, and so would sort by bytes.
-async fn refuse_collations(engine: &StatementContext, state: &Arc<ClusterState>, view: &View) -> Result<()> {
-    let statement = ViewQuery::parse(&view.sql, &Names::View(view))?.statement;
-    let attempt = engine.announcing(state)?.with_extension(Arc::new(SqlDialect::of_stored(&view.sql).0));
-    let plan = engine.caller().unless_gone(files::plan(attempt.session(), statement).boxed()).await?;
-    let mut columns = view.columns.0.fields().iter().zip(collations::of_outputs(&plan, attempt.session())?);
-    let Some((field, name)) = columns.find_map(|(field, name)| Some((field, name?))) else { return Ok(()) };
-    let (column, name) = (quoted_identifier(field.name()), quoted_identifier(&name));
-    Err(Error::unsupported(format!(
-        "collation {name} of column {column} is not supported in a materialized view; write COLLATE \"C\" after the value"
-    )))
 }
 
 fn existing<'a>(state: &'a ClusterState, name: &TableName) -> Result<&'a Table> {

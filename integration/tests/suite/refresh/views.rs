@@ -68,6 +68,7 @@ async fn children_follow_their_parents(client: &Client) -> Result<()> {
 }
 
 async fn bad_specs_change_nothing(client: &Client) -> Result<()> {
+    client.update(r#"CREATE TABLE de (s TEXT COLLATE "de_DE")"#).await?;
     for (spec, words) in [
         ("{views: [{name: x, sql: SELECT * FROM y}], datasets: [{name: y, from: 'localpod:x'}]}", "y -> x -> y"),
         ("datasets: [{name: base, from: 'localpod:child', acceleration: {}}]", "base -> child -> base"),
@@ -75,11 +76,14 @@ async fn bad_specs_change_nothing(client: &Client) -> Result<()> {
         ("views: [{name: x, sql: SELECT 1}, {name: x, sql: SELECT 2}]", "also the name"),
         ("views: [{name: x, sql: 'SELECT k, k FROM base', acceleration: {}}]", "more than once"),
         ("datasets: [{name: x, from: 'localpod:nothing', acceleration: {}}]", "nothing"),
+        ("views: [{name: x, sql: SELECT s FROM de, acceleration: {}}]", "write COLLATE"),
+        ("datasets: [{name: x, from: 'localpod:de', acceleration: {}}]", "write COLLATE"),
         ("views: [{name: fixed, sql: SELECT 1, acceleration: {}}]", "is a materialized view"),
     ] {
         let outcome = client.apply(spec).await;
         ensure!(outcome.is_err() && format!("{outcome:?}").contains(words), "{spec}: {outcome:?}");
     }
+    client.update("DROP TABLE de").await?;
     is(client, "SELECT count(*) FROM information_schema.tables WHERE table_name IN ('x', 'y')", 0).await
 }
 
@@ -112,6 +116,8 @@ async fn materialized_views_refresh_as_their_options_say(client: &Client) -> Res
         "SELECT k FROM t WHERE k NOT IN (SELECT k + 1 FROM t)",
         "SELECT k FROM t WHERE k IN (SELECT max(k) FROM t)",
         "SELECT k FROM t EXCEPT SELECT k + 1 FROM t",
+        "SELECT k, now() AS n FROM t",
+        "SELECT * FROM (SELECT k, random() + 1 AS n FROM t) r",
     ] {
         refused(client, &counts("", query), "set primary_key").await?;
     }

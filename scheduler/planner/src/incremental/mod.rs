@@ -40,6 +40,7 @@ use futures::future::BoxFuture;
 pub use self::{
     inputs::Inputs,
     run::{Fit, Refresh},
+    support::is_immutable,
 };
 use self::{
     plans::{Numbers, column, columns, hash_of, project, with_input},

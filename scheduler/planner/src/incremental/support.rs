@@ -63,6 +63,12 @@ pub(super) fn check_bound(query: &LogicalPlan) -> Result<()> {
     query.apply_plans(|node| node.apply_expressions(|value| value.apply(check_call))).map(drop)
 }
 
+/// Whether an expression has the same value for a row in every refresh.
+#[must_use]
+pub fn is_immutable(value: &Expr) -> bool {
+    value.apply(check_call).is_ok()
+}
+
 fn check_call(value: &Expr) -> Result<TreeNodeRecursion> {
     let Expr::ScalarFunction(call) = value else { return Ok(TreeNodeRecursion::Continue) };
     match call.name() {

@@ -11,6 +11,7 @@ use ancho_core::{
         DatasetSpec,
         query::{QueryOwner, StoredQuery},
     },
+    sql_text::quoted_identifier,
     storable::INTERVAL,
     tree::{PlanTree, Tree},
 };
@@ -18,12 +19,14 @@ use ancho_frontend::request::{Principal, RequestContext, Settings};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{
-        INFORMATION_SCHEMA, SYSTEM_SCHEMA,
+        INFORMATION_SCHEMA, SYSTEM_SCHEMA, collations,
         definition::{dataset_schema, stored_schema},
+        files,
         names::Names,
         time_zone,
         views::{ViewQuery, with_columns},
     },
+    incremental::is_immutable,
 };
 use ancho_sql::{
     ast::duplicate_columns,
@@ -121,11 +124,29 @@ pub(crate) fn plan<'a>(
         let Some(whose) = whose else { return Ok(planned) };
         Err(Error::invalid(format!(
             "{} appends, but new input can change or remove the rows of {whose}, as with aggregates, windows, outer \
-             joins, LIMIT, EXCEPT and most subqueries, so it could keep two versions of a row; set primary_key to the \
-             columns that identify a row, or refresh_mode to full",
+             joins, LIMIT, EXCEPT, most subqueries and columns of now() or random(), so it could keep two versions of a \
+             row; set primary_key to the columns that identify a row, or refresh_mode to full",
             spec.name
         )))
     })
+}
+
+/// The dataset's table would not have the collation, and so would sort by bytes. A stored query keeps refreshing.
+pub(crate) async fn refuse_collations(state: &ClusterState, attempt: &Attempt, spec: &DatasetSpec) -> Result<()> {
+    let (view, session) = (as_view(spec)?, attempt.session());
+    let stored = state.table(&view.name).and_then(|table| table.dataset.as_ref()?.spec().ok()?.query());
+    if stored.is_some_and(|query| query.sql == view.sql) {
+        return Ok(());
+    }
+    let statement = ViewQuery::parse(&view.sql, &Names::View(&view))?.statement;
+    let plan = files::plan(session, statement).await?;
+    let mut columns = plan.schema().fields().iter().zip(collations::of_outputs(&plan, session)?);
+    let Some((field, name)) = columns.find_map(|(field, name)| Some((field, name?))) else { return Ok(()) };
+    let (column, name) = (quoted_identifier(field.name()), quoted_identifier(&name));
+    Err(Error::unsupported(format!(
+        "collation {name} of column {column} is not supported in a dataset or in a materialized view; write COLLATE \"C\" \
+         after the value in the query of a view"
+    )))
 }
 
 /// A stored view that the dataset reads, directly or not, and whose query [revises rows](revises_rows).
@@ -224,19 +245,21 @@ fn revises_rows(plan: &LogicalPlan) -> bool {
 fn is_monotone(node: &LogicalPlan) -> bool {
     let only_gains = match node {
         LogicalPlan::Filter(filter) => return stays_true(&filter.predicate),
-        LogicalPlan::Aggregate(aggregate) => aggregate.aggr_expr.is_empty(),
+        LogicalPlan::Aggregate(aggregate) => {
+            aggregate.aggr_expr.is_empty() && aggregate.group_expr.iter().all(is_immutable)
+        }
+        // With another value of `now()`, a stored row would count as a new one.
+        LogicalPlan::Projection(_) | LogicalPlan::Values(_) => node.expressions().iter().all(is_immutable),
         // An ASOF join is an outer one here, and EXCEPT an anti join.
         LogicalPlan::Join(join) => matches!(join.join_type, JoinType::Inner | JoinType::LeftSemi | JoinType::RightSemi),
         LogicalPlan::TableScan(scan) => scan.source.get_logical_plan().is_none_or(|view| !revises_rows(&view)),
         LogicalPlan::Distinct(Distinct::All(_))
         | LogicalPlan::EmptyRelation(_)
-        | LogicalPlan::Projection(_)
         | LogicalPlan::RecursiveQuery(_)
         | LogicalPlan::Subquery(_)
         | LogicalPlan::SubqueryAlias(_)
         | LogicalPlan::Union(_)
-        | LogicalPlan::Unnest(_)
-        | LogicalPlan::Values(_) => true,
+        | LogicalPlan::Unnest(_) => true,
         LogicalPlan::Sort(sort) => sort.fetch.is_none(),
         _ => false,
     };
