@@ -89,7 +89,6 @@ mod full {
             let table = "CREATE TABLE t (k INT PRIMARY KEY, s TEXT)";
             client.update(&format!("{table} WITH (replicas = 2, {options}) PARTITION BY (bucket(2, k))")).await?;
             client.update(&format!("INSERT INTO t SELECT value, md5(value::TEXT) FROM range({ROWS})")).await?;
-            // Only this dialect defers the changes of a table to the commit.
             client.update("SET dialect = 'postgresql'").await?;
             beside(client, &mut migrations, async {
                 wait_until("cold files", PATIENCE, || async { Ok(lake.objects().await?.first().map(drop)) }).await
