@@ -637,9 +637,8 @@ def logins_fail_end_and_are_ended(world: World) -> None:
     expect(tab.page.get_by_role("alert")).to_be_visible()
     tab.screenshot("login")
     tab.log_in("ana", "first")
+    assert tab.page.evaluate("document.cookie") == ""
     expect(tab.region("Tables")).to_contain_text("orders")
-    # Scripts may see only the constant that tells whether a client keeps cookies.
-    assert tab.page.evaluate("document.cookie") in ("", "ancho_cookies=1")
     # This ends the token, as its expiry does.
     world.cluster.sql("ALTER USER ana PASSWORD 'second'")
     tab.start("SELECT count(*) FROM orders")

@@ -13,7 +13,7 @@ use super::settings::Settings;
 pub const COOKIE_NAME: &str = "arrow_flight_session_id";
 
 /// The `set-cookie` header that finds out whether a client returns cookies, without giving it a session.
-pub(super) const PROBE: &str = "ancho_cookies=1; Path=/";
+pub(super) const PROBE: &str = "ancho_cookies=1; Path=/; HttpOnly; SameSite=Strict";
 const PROBE_NAME: &str = "ancho_cookies";
 
 /// What a cookie says.
