@@ -144,7 +144,7 @@ mod full {
              CONSTRAINT c_check CHECK (a < \"z\")\n)\nWITH (indexes = 'z');\nCREATE INDEX \"By z\" ON whole (z)",
         ),
         ("DROP INDEX by_b", "0"),
-        ("DROP INDEX by_b", "!42704 index by_b"),
+        ("DROP INDEX by_b", "!2BP01 constraint of table whole"),
         ("DROP INDEX IF EXISTS by_b", "0"),
         ("INSERT INTO c VALUES (0, 3)", "1"),
         ("ALTER TABLE c DROP COLUMN z", "0"),
