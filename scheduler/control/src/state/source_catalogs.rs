@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_core::{
     error::{Error, Result},
-    spec::{CatalogSpec, DISABLED_MODE, DatasetSpec},
+    release::ClusterVersion,
+    spec::{CatalogSpec, DISABLED_MODE, DatasetSpec, Writes},
 };
 use serde::{Deserialize, Serialize};
 
@@ -255,10 +256,16 @@ impl ClusterState {
         self.positions.remove(&id);
         self.troubles.remove(&spec.name);
         self.refreshes.forget(&spec.name);
+        // The stream's commits must not pass for writes, which would prevent the next copy.
+        let is_as_loaded =
+            spec.is_streamed() && spec.writes() != Writes::Local && self.cluster_version() >= ClusterVersion::V5;
         spec.disable_refreshes();
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else { return };
         table.params_version += 1;
         if let Some(dataset) = &mut table.dataset {
+            if is_as_loaded {
+                dataset.loaded_version = table.version;
+            }
             dataset.definition = spec.definition();
             dataset.refresh_mode = spec.acceleration.refresh_mode;
         }
