@@ -142,7 +142,7 @@ mod full {
                 let keys = format!("ready_state: {state}, acceleration: {{enabled: true}}");
                 client.apply(&spec(name, "v", &keys)).await?;
                 check(&client, &format!("SELECT n FROM {name} WHERE id = 1"), &["10"]).await?;
-                check_fails(&client, &format!("SELECT * FROM {name} FOR TIMESTAMP AS OF now()"), "first load").await?;
+                check_fails(&client, &format!("SELECT * FROM {name} FOR TIMESTAMP AS OF now()"), "no version").await?;
             }
             postgres.execute("UPDATE base SET divisor = 5").await?;
             check(&client, "SELECT n FROM early WHERE id = 1", &["2"]).await?;
