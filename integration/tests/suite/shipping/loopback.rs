@@ -154,7 +154,10 @@ impl Deployment {
             variable("ANCHO_TLS_DIR").is_some() && variable("ANCHO_TLS_MODE").is_none_or(|mode| mode == "require");
         ensure!(is_secure != (variable("ANCHO_ALLOW_INSECURE") == Some("true")), "node {node} has {env:?}");
         let log = File::create(self.log(node))?;
-        Ok(self.command(node, "ancho", &self.containers[node].args)?.stdout(log.try_clone()?).stderr(log).spawn()?)
+        let mut command = self.command(node, "ancho", &self.containers[node].args)?;
+        // Only on loopback does a node check the host of a request.
+        command.env("ANCHO_ALLOWED_HOSTS", &self.containers[node].host);
+        Ok(command.stdout(log.try_clone()?).stderr(log).spawn()?)
     }
 
     /// What a node that must not start has logged.
