@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_core::{error::ErrorKind, machine::DefaultMemory};
+use ancho_core::{error::ErrorKind, machine::DefaultMemory, tls::NODE_NAME};
 use ancho_integration::{
     Client,
     client::{Failure, single_integer},
@@ -156,7 +156,7 @@ impl Deployment {
         let log = File::create(self.log(node))?;
         let mut command = self.command(node, "ancho", &self.containers[node].args)?;
         // Only on loopback does a node check the host of a request.
-        command.env("ANCHO_ALLOWED_HOSTS", &self.containers[node].host);
+        command.env("ANCHO_ALLOWED_HOSTS", format!("{},{NODE_NAME}", self.containers[node].host));
         Ok(command.stdout(log.try_clone()?).stderr(log).spawn()?)
     }
 
