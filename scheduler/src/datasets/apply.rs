@@ -334,7 +334,13 @@ impl<'a> Applier<'a> {
         }
         let why = "it may have rows that its source has not, and is replaced without a last snapshot by \
                    `mode: file_create` only";
-        match Box::pin(self.engine.publisher().snapshot(&table.name)).await {
+        // Only rows that no source has are worth passing over `snapshots_max_shrink`.
+        let made = if table.is_reloadable() {
+            Box::pin(self.engine.publisher().automatic(&table.name)).await
+        } else {
+            Box::pin(self.engine.publisher().snapshot(&table.name)).await
+        };
+        match made {
             Err(error) if table.is_reloadable() || spec.acceleration.recreate => {
                 tracing::warn!(dataset = spec.name, %error, "a dataset is replaced without a last snapshot");
                 Ok(())

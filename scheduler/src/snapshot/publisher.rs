@@ -172,7 +172,9 @@ impl Publisher {
         }
         check_stores_rows(&table)?;
         let mut policy = table.snapshot_policy()?;
-        if unasked && policy.automatic.is_none() {
+        if !unasked {
+            policy.max_shrink = 100;
+        } else if policy.automatic.is_none() {
             // It only follows a swap, which must not expire the snapshots that were made by hand.
             policy.retention = Duration::MAX;
         }
@@ -195,13 +197,7 @@ impl Publisher {
         if let Some(head) = head_of(&store, &folder).await? {
             // Before anything is uploaded in vain.
             head.check_cluster(&state.cluster_id)?;
-            if let Some(newest) = head.newest().filter(|newest| unasked && !policy.allows(newest.rows, table.rows())) {
-                return Err(Error::invalid(format!(
-                    "table {name} has {} rows and its newest snapshot {}; CREATE SNAPSHOT OF {name} publishes them, as does a greater snapshots_max_shrink",
-                    table.rows(),
-                    newest.rows
-                )));
-            }
+            check_shrink(&head, &table, &policy)?;
         }
         if policy.compacts {
             optimize(&self.writer, &state, &table).await?;
@@ -277,7 +273,9 @@ impl Publisher {
             schema_fingerprint: set.schema_fingerprint.clone(),
         };
         let new = Head::new(&table.name.to_string(), &cluster_id);
-        let publish = |head: &mut Head| Ok(head.advance(&entry, policy, &needed).into());
+        // A refresh may have committed between the first check and the upload.
+        let publish =
+            |head: &mut Head| check_shrink(head, &table, policy).map(|()| head.advance(&entry, policy, &needed).into());
         let head = change_summarized(store, (folder, lease.epoch(), &new), true, publish).await?;
         if let Some(pinned) = head.pinned {
             tracing::warn!(
@@ -423,6 +421,18 @@ impl Publisher {
         let files = ids.collect::<Result<_, _>>().map_err(|e| Error::internal(format!("an id of a data file: {e}")))?;
         let (key, rows, bytes) = (route.key.clone(), reply.rows, reply.bytes);
         Ok((SetPartition { partition, key, version, manifest, rows, bytes, files }, reply.uploaded_bytes))
+    }
+}
+
+/// Refuses a table that has lost more of the rows of the newest snapshot than `policy` allows.
+fn check_shrink(head: &Head, table: &Table, policy: &SnapshotPolicy) -> Result<()> {
+    let (name, rows) = (&table.name, table.rows());
+    match head.newest() {
+        Some(newest) if !policy.allows(newest.rows, rows) => Err(Error::invalid(format!(
+            "table {name} has {rows} rows and its newest snapshot {}; CREATE SNAPSHOT OF {name} publishes them, as does a greater snapshots_max_shrink",
+            newest.rows
+        ))),
+        _ => Ok(()),
     }
 }
 
