@@ -28,12 +28,12 @@ fn a_query_that_meets_changed_bytes_gets_the_right_rows_or_their_name() {
         let cluster = builder.partition_wait(PATIENCE).start().await?;
         let (client, disk) = (cluster.client(0)?, cluster.executor_dir(0).join("partitions"));
         let place = format!("snapshots_location = 'file://{}'", store.path().display());
-        for (table, more) in [("bare", ""), ("published", ""), ("journaled", ", durability = 'object_store'")] {
+        for (table, more) in [("published", ""), ("journaled", ", durability = 'object_store'")] {
             fill(&client, table, 20_000, &format!(" WITH ({place}{more})")).await?;
         }
         client.update("CREATE SNAPSHOT OF published").await?;
-        // The executor hears of it with its next assignments, which nothing shows.
-        tokio::time::sleep(Duration::from_secs(2)).await;
+        // Assignments arrive in order, so an executor that has written this table has heard of the snapshot.
+        fill(&client, "bare", 20_000, &format!(" WITH ({place})")).await?;
         damage(&disk, ".vortex", Damage::Rotten)?;
         let right = async |table| {
             number(&client, &format!("SELECT count(*) FROM {table} WHERE s = md5(CAST(k AS VARCHAR))")).await

@@ -159,17 +159,29 @@ fn n19_pins_and_rebuilds_decide_what_a_dataset_shows_here_and_in_new_clusters() 
         reader.apply(&follower("durability: object_store")).await?;
         ensure!(number(&reader, "SELECT count(*) FROM system.partitions WHERE journaled").await? == 2);
 
+        // The failed refresh is retried until one succeeds, at once after an apply, and would replace the rows below.
+        refresh(120).await?;
+        wait_for_rows(&client, 1, "system.snapshots JOIN system.tables USING (version)").await?;
+
         // A rebuild is preceded by a snapshot, and takes nothing from one; what has shrunk is published only on demand.
         let rarely = "snapshots: enabled, snapshots_trigger: time_interval";
         source(dir, "t", 7)?;
         client.apply(&spec(dir, "t", rarely)).await?;
         client.update("INSERT INTO t VALUES (-1)").await?;
-        client.apply(&spec(dir, "t", "snapshots: enabled, mode: file_create")).await?;
-        ensure!(rows(&client, "t").await? == 7);
+        let is_withheld = async |step: &str| {
+            let shown = rows(&client, "t").await?;
+            let listed = Vec::from_iter(head()?.snapshots.iter().map(|entry| entry.rows));
+            ensure!(shown == 7 && listed.last() == Some(&121), "{step}: {shown} rows, snapshots of {listed:?}");
+            anyhow::Ok(())
+        };
+        for step in ["a rebuild of what was written", "a rebuild of what has shrunk"] {
+            client.apply(&spec(dir, "t", "snapshots: enabled, mode: file_create")).await?;
+            is_withheld(step).await?;
+        }
         client.update("DROP TABLE t").await?;
         client.apply(&spec(dir, "t", "snapshots: enabled")).await?;
         tokio::time::sleep(Duration::from_secs(2)).await;
-        ensure!(rows(&client, "t").await? == 7 && head()?.newest().is_some_and(|newest| newest.rows == 121));
+        is_withheld("a new dataset").await?;
         ensure!(client.update("CREATE SNAPSHOT OF t").await? == 7);
         other.stop().await.and(cluster.stop().await)
     });
