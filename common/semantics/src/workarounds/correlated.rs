@@ -138,7 +138,7 @@ pub fn outer_column(reference: &Expr) -> Option<&Column> {
 /// Collects the columns of a filter's correlated conditions, and tells whether all of these can be lifted.
 fn note_conditions<'a>(filter: &'a Filter, scalar: bool, columns: &mut HashSet<&'a Column>) -> Result<bool> {
     for condition in split_conjunction(&filter.predicate) {
-        if has_subquery(condition)? {
+        if has_subquery(condition) {
             let alone = LogicalPlan::Filter(Filter::new(condition.clone(), filter.input.clone()));
             if !own_references(&alone)?.is_empty() || !outer_references(&filter.input)?.is_empty() {
                 return Ok(false);
@@ -169,20 +169,14 @@ fn is_key(condition: &Expr, inner: &DFSchema) -> bool {
 }
 
 /// Whether an expression has a subquery anywhere.
-///
-/// # Errors
-/// Only what walking an expression can raise.
-pub fn has_subquery(expr: &Expr) -> Result<bool> {
-    expr.exists(|part| Ok(subquery_of(part).is_some()))
+#[must_use]
+pub fn has_subquery(expr: &Expr) -> bool {
+    expr.exists(|part| Ok(subquery_of(part).is_some())).unwrap_or(true)
 }
 
 fn has_subquery_or_volatile(node: &LogicalPlan) -> Result<bool> {
     let stopped = node.apply_expressions(|expr| {
-        Ok(if has_subquery(expr)? || expr.is_volatile() {
-            TreeNodeRecursion::Stop
-        } else {
-            TreeNodeRecursion::Continue
-        })
+        Ok(if has_subquery(expr) || expr.is_volatile() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
     Ok(stopped == TreeNodeRecursion::Stop)
 }

@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use ancho_core::tree::Tree;
+use ancho_semantics::workarounds::correlated::has_subquery;
 use arrow::{
     array::{Array, RecordBatch},
     datatypes::{DataType, Field, Schema},
@@ -18,7 +19,6 @@ use datafusion::{
 use super::{
     plans::{Numbers, columns, held, with_input, with_inputs},
     rules::{outer_side, partition_keys},
-    support::has_subquery,
 };
 
 /// Values of keys, a column for each.

@@ -4,7 +4,7 @@ use ancho_core::{
     spec::settings::keeps_repeats,
     tree::{PlanTree, Tree},
 };
-use ancho_semantics::{asof, functions::marker::Marker};
+use ancho_semantics::{asof, functions::marker::Marker, workarounds::correlated::has_subquery};
 use arrow::{
     datatypes::{DataType, Schema},
     row::{RowConverter, SortField},
@@ -88,13 +88,6 @@ pub(super) fn check_columns(stored: &Schema) -> Result<()> {
         Some(field) => refuse(&format!("has the column {}, whose values cannot be compared", field.name())),
         None => Ok(()),
     }
-}
-
-pub(super) fn has_subquery(value: &Expr) -> bool {
-    let is_one = |part: &Expr| {
-        Ok(matches!(part, Expr::Exists(_) | Expr::InSubquery(_) | Expr::ScalarSubquery(_) | Expr::SetComparison(_)))
-    };
-    value.exists(is_one).unwrap_or(true)
 }
 
 /// Refuses a node without a rule, and one whose former rows cannot be computed again exactly.

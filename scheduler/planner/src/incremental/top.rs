@@ -5,7 +5,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_core::alter::VIEW_STATE;
-use ancho_semantics::functions::view_state::is_hashed;
+use ancho_semantics::{functions::view_state::is_hashed, workarounds::correlated::has_subquery};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::internal_err,
@@ -18,7 +18,6 @@ use super::{
     plans::{column, columns, filter, hash_of, key_name, named_like, project, types_of, with_input},
     restrict::{Keys, reads_only},
     rules::partition_keys,
-    support::has_subquery,
     weighted::Weighted,
 };
 use crate::reuse::bind;

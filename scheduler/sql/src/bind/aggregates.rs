@@ -240,7 +240,7 @@ impl Binder<'_> {
         if nested.iter().any(is_own) || (nested.is_empty() && !call.contains_outer()) {
             return Ok(call);
         }
-        let can_move = !has_subquery(&call)?;
+        let can_move = !has_subquery(&call);
         let reads = |level: &&Scope<'_>| {
             has(&call, |part| matches!(part, Expr::OuterReferenceColumn(_, column) if level.schema.has_column(column)))
         };

@@ -178,7 +178,7 @@ impl Binder<'_> {
         let value = self.unnamed(|binder| binder.expr(written, scope));
         self.lambdas_deep -= 1;
         let value = value?;
-        if has(&value, is_unnest) || has_subquery(&value)? {
+        if has(&value, is_unnest) || has_subquery(&value) {
             return unsupported("try of a subquery, or of a function that returns rows,");
         }
         Ok(match value {

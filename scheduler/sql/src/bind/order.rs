@@ -297,7 +297,7 @@ fn output_key(at: usize, span: Span, scope: &Scope<'_>) -> Key {
 fn missing(key: &Expr, computed: &[(Expr, Expr)]) -> Result<Vec<Expr>> {
     let mut rest = key.clone();
     rebase(&mut rest, &Vec::from_iter(computed.iter().map(|(value, _)| (value.clone(), Expr::default()))))?;
-    if has_subquery(&rest)? {
+    if has_subquery(&rest) {
         return Ok(vec![key.clone()]);
     }
     let mut columns = Vec::from_iter(rest.column_refs().into_iter().cloned());

@@ -112,7 +112,7 @@ impl Binder<'_> {
         for call in calls {
             let Expr::Unnest(Unnest { expr: list, outer: false }) = call else { return Ok(None) };
             let is_list = matches!(list.get_type(scope.schema)?, DataType::List(_));
-            if !is_list || has(&list, is_unnest) || list.is_volatile() || has_subquery(&list)? {
+            if !is_list || has(&list, is_unnest) || list.is_volatile() || has_subquery(&list) {
                 return Ok(None);
             }
             lengths.push(cast(self.function("array_length")?.call(vec![*list]), DataType::Int64));

@@ -37,8 +37,7 @@ use crate::dialect::numbers::text_of;
 const UNORDERED: [&str; 7] = ["avg", "bool_and", "bool_or", "count", "max", "min", "sum"];
 
 fn has_varying_offset(call: &Expr) -> bool {
-    let varies =
-        |offset: &Expr| offset.any_column_refs() || offset.contains_outer() || has_subquery(offset).unwrap_or(true);
+    let varies = |offset: &Expr| offset.any_column_refs() || offset.contains_outer() || has_subquery(offset);
     matches!(call, Expr::WindowFunction(call) if matches!(call.fun.name(), "lag" | "lead")
         && call.params.args.get(1).is_some_and(varies))
 }
@@ -78,7 +77,7 @@ impl Binder<'_> {
                 continue;
             }
             let value = self.bind(offset, scope)?.expr;
-            if value.any_column_refs() || has_subquery(&value)? {
+            if value.any_column_refs() || has_subquery(&value) {
                 return unsupported("a frame whose offset is not constant");
             }
             let context = SimplifyContext::builder().with_config_options(Arc::clone(self.session.config_options()));

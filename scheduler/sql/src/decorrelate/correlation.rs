@@ -67,8 +67,8 @@ fn tied_by_filter(input: &LogicalPlan, predicate: Expr) -> Result<Option<Untied>
         let (inside, outside) = if left.contains_outer() { (right, left) } else { (left, right) };
         if inside.contains_outer()
             || !outside.column_refs().is_empty()
-            || has_subquery(&inside)?
-            || has_subquery(&outside)?
+            || has_subquery(&inside)
+            || has_subquery(&outside)
         {
             return Ok(None);
         }

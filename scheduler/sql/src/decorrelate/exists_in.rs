@@ -143,7 +143,7 @@ pub(super) fn scalar(plan: LogicalPlan) -> Expr {
 
 /// An expression over a row as one of the outer query. `None` if it has a subquery, whose references would go astray.
 fn outside(expr: &Expr, inner: &DFSchema, values: &[Expr], outer: &DFSchema) -> Result<Option<Expr>> {
-    if has_subquery(expr)? {
+    if has_subquery(expr) {
         return Ok(None);
     }
     let outside = expr.clone().unalias_nested().data.transform_up(|e| match e {

@@ -13,7 +13,7 @@ use ancho_core::{
 };
 use ancho_semantics::{
     asof,
-    workarounds::correlated::{is_lateral, outer_references},
+    workarounds::correlated::{is_lateral, outer_references, subquery_of},
 };
 use datafusion::{
     common::{
@@ -134,16 +134,6 @@ fn about_both_sides() -> Error {
         "a subquery that refers to both sides is not supported in the ON of a FULL, SEMI, ANTI, ASOF or lateral outer join; \
          join the sides by an inner join first, and the outer side with that",
     )
-}
-
-fn subquery_of(expr: &Expr) -> Option<&Subquery> {
-    match expr {
-        Expr::Exists(exists) => Some(&exists.subquery),
-        Expr::InSubquery(condition) => Some(&condition.subquery),
-        Expr::SetComparison(comparison) => Some(&comparison.subquery),
-        Expr::ScalarSubquery(subquery) => Some(subquery),
-        _ => None,
-    }
 }
 
 /// Scalar subqueries that refer to nothing outside are run first.

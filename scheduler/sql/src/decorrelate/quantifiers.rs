@@ -82,7 +82,7 @@ fn is_membership(test: &SetComparison, schema: &DFSchema) -> Result<bool> {
     let is_key = |member: DataType| is_ordered(&member) || matches!(member, DataType::Utf8 | DataType::Utf8View);
     Ok(matches!((test.op, test.quantifier), (Operator::Eq, SetQuantifier::Any) | (Operator::NotEq, SetQuantifier::All))
         && test.expr.any_column_refs()
-        && !has_subquery(&test.expr)?
+        && !has_subquery(&test.expr)
         && member_type(test, schema)?.is_some_and(is_key))
 }
 

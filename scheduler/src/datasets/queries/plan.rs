@@ -13,7 +13,7 @@ use ancho_core::{
     },
     sql_text::quoted_identifier,
     storable::INTERVAL,
-    tree::{PlanTree, Tree},
+    tree::PlanTree,
 };
 use ancho_frontend::request::{Principal, RequestContext, Settings};
 use ancho_planner::{
@@ -28,6 +28,7 @@ use ancho_planner::{
     },
     incremental::is_immutable,
 };
+use ancho_semantics::workarounds::correlated::has_subquery;
 use ancho_sql::{
     ast::duplicate_columns,
     limits,
@@ -276,13 +277,6 @@ fn stays_true(condition: &Expr) -> bool {
         Expr::InSubquery(within) => !within.negated && !has_subquery(&within.expr),
         other => !has_subquery(other),
     }
-}
-
-fn has_subquery(expr: &Expr) -> bool {
-    let found = expr.exists(|part| {
-        Ok(matches!(part, Expr::Exists(_) | Expr::InSubquery(_) | Expr::ScalarSubquery(_) | Expr::SetComparison(_)))
-    });
-    found.unwrap_or(true)
 }
 
 /// The plain view with the same names. Its columns have no types.

@@ -143,7 +143,7 @@ pub(super) fn guard_filtered_arguments(mut expr: Expr, schema: &DFSchema) -> Tra
 }
 
 fn can_repeat(filter: &Expr) -> bool {
-    !filter.is_volatile() && matches!(has_subquery(filter), Ok(false))
+    !filter.is_volatile() && !has_subquery(filter)
 }
 
 #[cfg(test)]

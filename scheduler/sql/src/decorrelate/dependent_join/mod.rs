@@ -107,9 +107,8 @@ fn of_filter(filter: &Filter, names: &mut Names) -> Result<Option<LogicalPlan>> 
         return Ok(None);
     }
     // The plain conditions go first: they are what makes joins of the tables in `FROM`.
-    let is_plain = |condition: &Expr| {
-        !condition.contains_outer() && !condition.is_volatile() && !has_subquery(condition).unwrap_or(true)
-    };
+    let is_plain =
+        |condition: &Expr| !condition.contains_outer() && !condition.is_volatile() && !has_subquery(condition);
     let (plain, others): (Vec<_>, Vec<_>) =
         split_conjunction_owned(filter.predicate.clone()).into_iter().partition(is_plain);
     let outer = filtered(Arc::clone(&filter.input), plain);

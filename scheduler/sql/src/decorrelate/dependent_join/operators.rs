@@ -245,7 +245,7 @@ fn bounds(limit: &Limit) -> Result<(Expr, Option<Expr>)> {
         return Ok((count(skip), fetch.map(|fetch| count(skip.saturating_add(fetch)))));
     }
     let mut counts = limit.skip.iter().chain(&limit.fetch);
-    if counts.any(|count| count.is_volatile() || !matches!(has_subquery(count), Ok(false))) {
+    if counts.any(|count| count.is_volatile() || has_subquery(count)) {
         return not_impl_err!("a LIMIT or OFFSET in a correlated subquery that is volatile or has a subquery");
     }
     // NULL is no limit, and a negative count fails in the cast.
