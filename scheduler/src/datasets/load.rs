@@ -4,7 +4,7 @@ use std::sync::Arc;
 use ancho_connectors::file::failure_reason;
 use ancho_control::state::{ClusterState, Dataset, Table};
 use ancho_core::{
-    error::{Condition, Error, Result},
+    error::{Error, Result},
     ids::TableId,
     spec::{DatasetSpec, settings::keeps_repeats},
     table_options::TableOptions,
@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     context::StatementContext,
-    write::{WriteKind, optimize::optimize},
+    write::{WriteKind, key_rule, optimize::optimize},
 };
 
 /// The sequence of files that have no number, as in Iceberg's format version 1.
@@ -183,9 +183,7 @@ impl<'a> Load<'a> {
         let writer = self.engine.writer().with_positions(positions).with_key_rule(rule);
         let caller = self.caller.cloned().unwrap_or_default();
         let rows = writer.write(&attempt, state, &table, plan, kind, &caller).await.map_err(|mut failure| {
-            if rule.is_some() && failure.error.has_condition(Condition::DuplicateKey) && failure.error.is_key_taken() {
-                failure.error.message += REPEATED_KEY_REMEDY;
-            }
+            failure.error = key_rule::with_remedy(failure.error, state, &table, kind);
             failure
         })?;
         if let Some(received) = received {
@@ -262,9 +260,6 @@ pub(super) async fn sort(engine: &StatementContext, state: &ClusterState, table:
         tracing::warn!(dataset = %table.name, %error, "the loaded rows could not be sorted; run OPTIMIZE TABLE");
     }
 }
-
-const REPEATED_KEY_REMEDY: &str = ". Choose among the query's rows with DISTINCT ON, name a time_column outside the key to \
-                                   keep the newest, or create the view with another key";
 
 /// As for a table made by SQL, a key is a constraint unless a version column asks for upserts. An append needs them.
 fn refuses_repeated_keys(spec: &DatasetSpec) -> bool {

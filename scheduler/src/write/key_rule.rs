@@ -40,9 +40,15 @@ pub(crate) fn lost_key(error: Error, table: &str) -> Error {
     Error::invalid(text).with(Condition::DuplicateKey).with_taken_key()
 }
 
-/// Adds how to ask for upserts to the error about a duplicate primary key.
+/// Adds how to avoid it, mostly by asking for upserts, to the error about a duplicate primary key.
 pub(crate) fn with_remedy(mut error: Error, state: &ClusterState, table: &Table, kind: WriteKind<'_>) -> Error {
     let is_duplicate = error.is_key_taken() && error.has_condition(Condition::DuplicateKey);
+    // Of all whole loads, only those of a materialized view refuse a repeated key.
+    if is_duplicate && matches!(kind, WriteKind::Refresh(_) | WriteKind::Reload(..)) {
+        error.message += ". Choose among the query's rows with DISTINCT ON, name a time_column outside the key to keep \
+                          the newest, or create the view with another key";
+        return error;
+    }
     if !is_duplicate || table.replaces_rows(state.cluster_version()) != Some(false) {
         return error;
     }
