@@ -37,8 +37,11 @@ pub(super) fn kind(value: &str) -> Option<Kind> {
 
 /// What stands among numbers for one that is unknown or beyond a limit, and hardly names a column.
 fn is_placeholder(value: &str) -> bool {
-    ["n/a", "n.a.", "n.d.", "none", "nil", "null"].iter().any(|word| word.eq_ignore_ascii_case(value))
-        || (value.starts_with('#') && value.ends_with(['!', '?']))
+    is_null_marker(value)
+        // Other signs, such as `#` and `%`, name columns.
+        || matches!(value, "" | "-" | "--" | "?" | "NaN" | "nan")
+        || ["n/a", "n.a.", "n.d.", "none", "nil", "null"].iter().any(|word| word.eq_ignore_ascii_case(value))
+        || (value.starts_with('#') && value.ends_with(['!', '?']) && value.contains(char::is_alphanumeric))
         || (value.starts_with(['<', '>']) && is_numeric(value.trim_start_matches(['<', '>', '='])))
 }
 
@@ -77,10 +80,8 @@ pub(super) fn first_record(sample: &Sample) -> First {
             (None, below) => {
                 // The unnamed index of pandas and R.
                 let is_index = index == 0 && name.is_empty() && kinds.len() == values.len();
-                // Other signs, such as `#` and `%`, name columns.
-                let is_missing = is_null_marker(name) || ["", "-", "--", "?", "NaN", "nan"].contains(&name);
                 has_index |= is_index;
-                has_gap |= is_missing && below.is_some() && !(is_index && numbers_rows(&values));
+                has_gap |= is_placeholder(name) && below.is_some() && !(is_index && numbers_rows(&values));
             }
             (Some(own), Some(below)) if own == below => {
                 typed += usize::from(!is_year(name) || values.iter().all(|value| is_year(value)));
