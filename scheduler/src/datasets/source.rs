@@ -75,7 +75,7 @@ impl Source {
                 let opened = reader.attempts(|state, attempt| async move {
                     let planned = queries::plan::plan(reader, &state, &attempt, spec).await?;
                     let maintenance = Some(Maintenance::of(&attempt, spec, &planned)?);
-                    Box::pin(queries::plan::refuse_collations(&state, &attempt, spec)).await?;
+                    queries::plan::refuse_collations(&state, spec, &planned)?;
                     Ok(Self { maintenance, ..Self::of_query(&attempt, spec, planned, progress)? })
                 });
                 return Box::pin(opened).await;

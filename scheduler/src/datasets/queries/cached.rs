@@ -18,6 +18,8 @@ const COPIES: usize = 4;
 pub(super) struct QueryPlans {
     pub(super) bound: ReusablePlan,
     pub(super) columns: SchemaRef,
+    /// The first column that has a collation, and its name.
+    pub(super) collated: Option<(String, String)>,
     /// Or why the query has none.
     pub(super) incremental: OnceLock<Result<Incremental, String>>,
 }
@@ -43,12 +45,13 @@ impl Cached {
         (state, attempt): (&ClusterState, &Attempt),
         (statement, plan): (&Statement, &LogicalPlan),
         columns: &SchemaRef,
+        collated: Option<(String, String)>,
     ) -> Option<Self> {
         let key = key_of(reader, spec)?;
         // The types of its columns can depend on the time.
         let bound = ReusablePlan::of(attempt.session(), state, statement, plan).filter(|own| !own.reads_clock())?;
         let basis = Arc::clone(bound.basis());
-        let plan = QueryPlans { bound, columns: Arc::clone(columns), incremental: OnceLock::new() };
+        let plan = QueryPlans { bound, columns: Arc::clone(columns), collated, incremental: OnceLock::new() };
         let cached =
             Self { cache: reader.plans.clone(), key, entry: Arc::new(Entry { basis, notices: Vec::new(), plan }) };
         cached.store();

@@ -13,6 +13,7 @@ use ancho_core::{
     },
     sql_text::quoted_identifier,
     storable::INTERVAL,
+    trace::Span,
     tree::PlanTree,
 };
 use ancho_frontend::request::{Principal, RequestContext, Settings};
@@ -27,6 +28,7 @@ use ancho_planner::{
         views::{ViewQuery, with_columns},
     },
     incremental::is_immutable,
+    optimizer::rules,
 };
 use ancho_semantics::workarounds::correlated::has_subquery;
 use ancho_sql::{
@@ -53,6 +55,8 @@ pub(crate) struct Planned {
     pub(crate) query: LogicalPlan,
     /// As a table stores them.
     pub(crate) columns: SchemaRef,
+    /// The first column that has a collation, and its name.
+    pub(crate) collated: Option<(String, String)>,
     pub(crate) cached: Option<Cached>,
 }
 
@@ -133,17 +137,14 @@ pub(crate) fn plan<'a>(
 }
 
 /// The dataset's table would not have the collation, and so would sort by bytes. A stored query keeps refreshing.
-pub(crate) async fn refuse_collations(state: &ClusterState, attempt: &Attempt, spec: &DatasetSpec) -> Result<()> {
-    let (view, session) = (as_view(spec)?, attempt.session());
+pub(crate) fn refuse_collations(state: &ClusterState, spec: &DatasetSpec, planned: &Planned) -> Result<()> {
+    let Some((column, name)) = &planned.collated else { return Ok(()) };
+    let view = as_view(spec)?;
     let stored = state.table(&view.name).and_then(|table| table.dataset.as_ref()?.spec().ok()?.query());
     if stored.is_some_and(|query| query.sql == view.sql) {
         return Ok(());
     }
-    let statement = ViewQuery::parse(&view.sql, &Names::View(&view))?.statement;
-    let plan = files::plan(session, statement).await?;
-    let mut columns = plan.schema().fields().iter().zip(collations::of_outputs(&plan, session)?);
-    let Some((field, name)) = columns.find_map(|(field, name)| Some((field, name?))) else { return Ok(()) };
-    let (column, name) = (quoted_identifier(field.name()), quoted_identifier(&name));
+    let (column, name) = (quoted_identifier(column), quoted_identifier(name));
     Err(Error::unsupported(format!(
         "collation {name} of column {column} is not supported in a dataset or in a materialized view; write COLLATE \"C\" \
          after the value in the query of a view"
@@ -187,10 +188,18 @@ fn unchecked<'a>(
         }
         if let Some(cached) = Cached::find(reader, state, spec) {
             let (query, columns) = (cached.plans().bound.rebound(session).await?, Arc::clone(&cached.plans().columns));
-            return Ok(Planned { query, columns, cached: Some(cached) });
+            return Ok(Planned { query, columns, collated: cached.plans().collated.clone(), cached: Some(cached) });
         }
         let statement = ViewQuery::parse(&view.sql, &Names::View(&view))?.statement;
-        let mut plan = attempt.logical(statement.clone(), None).await?;
+        let (mut plan, collated) = {
+            let _span = Span::child("analyze");
+            // Only the binder's plan tells the collations, so the rewrites come after.
+            let bound = files::plan(session, statement.clone()).await?;
+            let names = collations::of_outputs(&bound, session)?;
+            let collated =
+                bound.schema().fields().iter().zip(names).find_map(|(field, name)| Some((field.name().clone(), name?)));
+            (rules::rewrite(bound, session)?, collated)
+        };
         if !plan.get_parameter_names()?.is_empty() {
             return Err(Error::invalid("a view cannot have parameters").with(Condition::UnboundParameter));
         }
@@ -226,8 +235,8 @@ fn unchecked<'a>(
             fields.push(field);
         }
         let columns = Arc::new(ArrowSchema::new(fields));
-        let cached = Cached::add((reader, spec), (state, attempt), (&statement, &plan), &columns);
-        Ok(Planned { query: plan, columns, cached })
+        let cached = Cached::add((reader, spec), (state, attempt), (&statement, &plan), &columns, collated.clone());
+        Ok(Planned { query: plan, columns, collated, cached })
     })
 }
 
