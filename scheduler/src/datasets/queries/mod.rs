@@ -2,6 +2,7 @@
 //!
 //! * `graph` – what each reads, and whether that has changed
 //! * `plan` – the query on one snapshot, with its owner's privileges
+//! * `monotone` – whether it only gains rows
 //! * `cached` – what the plan cache keeps of it between refreshes
 //! * `applying` – the `localpod:` datasets and `views` of a spec
 //! * `materialized` – the first load of a materialized view
@@ -13,6 +14,7 @@ mod cached;
 pub(super) mod graph;
 pub(super) mod input_indexes;
 pub(crate) mod materialized;
+mod monotone;
 pub(crate) mod plan;
 pub(crate) mod refresh;
 pub(super) mod state;
