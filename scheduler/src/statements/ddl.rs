@@ -70,8 +70,7 @@ pub async fn create_request(
     refuse_unsupported(&create)?;
     // It concerns the session, not the stored table.
     create.on_commit = None;
-    let with_collate = columns_with_collate(&create);
-    let mut details = super::indexes::tuning::take(&mut create, SqlDialect::of(session.config()));
+    let (mut details, with_collate) = super::indexes::tuning::take(&mut create, SqlDialect::of(session.config()));
     let partition_by = create.partition_by.take().map(|all| expressions(&members(*all))).unwrap_or_default();
     let mut params = table_params(std::mem::replace(&mut create.table_options, CreateTableOptions::None))?;
     if let Some(WrappedCollection::NoWrapping(list) | WrappedCollection::Parentheses(list)) = create.cluster_by.take() {
@@ -139,14 +138,6 @@ pub async fn create_request(
     let table =
         NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };
     Ok(CreateRequest { table, query: has_query.then_some(input) })
-}
-
-/// The columns that do not take the collation of the query.
-fn columns_with_collate(create: &CreateTable) -> Vec<String> {
-    let columns = create.columns.iter();
-    let stated =
-        columns.filter(|column| column.options.iter().any(|given| matches!(given.option, ColumnOption::Collation(_))));
-    stated.map(|column| folded(&column.name)).collect()
 }
 
 /// The name that a statement gives its primary key.

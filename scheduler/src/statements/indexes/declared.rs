@@ -7,13 +7,17 @@ use ancho_core::{
 use ancho_sql::logical::collations::sorts_bytes;
 use datafusion::logical_expr::sqlparser::ast::{ColumnDef, ColumnOption};
 
-/// Other dialects have names for the order of bytes that PostgreSQL would not know.
-pub(crate) fn collation(column: &ColumnDef, dialect: SqlDialect) -> Option<String> {
-    let name = column.options.iter().find_map(|given| match &given.option {
+/// The name after a column's `COLLATE`.
+pub(super) fn written_collation(column: &ColumnDef) -> Option<String> {
+    column.options.iter().find_map(|given| match &given.option {
         ColumnOption::Collation(name) => name.0.last()?.as_ident().map(folded),
         _ => None,
-    });
-    name.filter(|name| !sorts_bytes(name) || (dialect.is_postgresql() && name != "default"))
+    })
+}
+
+/// Other dialects have names for the order of bytes that PostgreSQL would not know.
+pub(crate) fn collation(column: &ColumnDef, dialect: SqlDialect) -> Option<String> {
+    written_collation(column).filter(|name| !sorts_bytes(name) || (dialect.is_postgresql() && name != "default"))
 }
 
 /// Each `INCLUDE` of a `PRIMARY KEY` or `UNIQUE` in a statement. The parser knows none, so its tokens have lost them.

@@ -315,13 +315,13 @@ fn carried(option: &SqlOption) -> Option<Included> {
     serde_json::from_str(&json.value.clone().into_string()?).ok()
 }
 
-/// Takes the tuning out of a `CREATE TABLE`.
-pub(crate) fn take(create: &mut CreateTable, dialect: SqlDialect) -> Details {
-    let mut details = Details::default();
-    for column in &create.columns {
-        if let Some(name) = declared::collation(column, dialect) {
-            details.columns.entry(folded(&column.name)).or_default().collation = Some(name);
-        }
+/// Takes the tuning out of a `CREATE TABLE`. Also names the columns with a `COLLATE`, which do not take that of the query.
+pub(crate) fn take(create: &mut CreateTable, dialect: SqlDialect) -> (Details, Vec<String>) {
+    let (mut details, mut with_collate) = (Details::default(), Vec::new());
+    for column in create.columns.iter().filter(|column| declared::written_collation(column).is_some()) {
+        let name = folded(&column.name);
+        details.tune_column(&name, |tuning| tuning.collation = declared::collation(column, dialect));
+        with_collate.push(name);
     }
     if let CreateTableOptions::With(options) = &mut create.table_options {
         options.retain(|option| {
@@ -336,7 +336,7 @@ pub(crate) fn take(create: &mut CreateTable, dialect: SqlDialect) -> Details {
             false
         });
     }
-    details
+    (details, with_collate)
 }
 
 /// Keeps what [`take`] found with a new table.
