@@ -14,6 +14,7 @@ use ancho_core::{
     },
     dialect::Numeral,
     expressions::{changed, columns_of},
+    schema::item_of,
 };
 use arrow::{
     array::{AsArray, StringViewArray},
@@ -21,10 +22,18 @@ use arrow::{
     datatypes::DataType,
 };
 use datafusion::{
-    common::{DFSchema, ScalarValue, tree_node::Transformed, utils::take_function_args},
+    common::{
+        DFSchema, ScalarValue,
+        tree_node::Transformed,
+        utils::{base_type, take_function_args},
+    },
     error::Result,
-    logical_expr::{Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarUDF, TryCast, Volatility, create_udf},
+    logical_expr::{
+        Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarUDF, TryCast, Volatility, create_udf, lit,
+    },
 };
+
+use super::text_forms::Mode;
 
 /// What a string is read as.
 #[derive(Debug, Clone, Copy)]
@@ -143,11 +152,19 @@ pub(crate) fn analyze(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 }
 
 fn normalize_operand(expr: &mut Expr, schema: &DFSchema) -> Option<()> {
+    let mode = if matches!(expr, Expr::TryCast(_)) { Mode::Lenient } else { Mode::Strict };
     let (Expr::Cast(Cast { expr: operand, field }) | Expr::TryCast(TryCast { expr: operand, field })) = expr else {
         return None;
     };
-    let kind = Kind::of(field.data_type())?;
+    let to = field.data_type();
+    let kind = Kind::of(&base_type(to))?;
     **operand = match operand.as_mut() {
+        // The items of a list are read like those of its text form.
+        list if item_of(to).is_some() => {
+            list.get_type(schema).ok().filter(|from| item_of(from).is_some() && base_type(from).is_string())?;
+            let null = lit(ScalarValue::try_from(to).ok()?);
+            mode.function().call(vec![std::mem::take(list), null])
+        }
         Expr::Literal(value, _) => Expr::Literal(kind.normalize(value.try_as_str()??)?.into(), None),
         Expr::ScalarFunction(call) if call.name() == kind.function_name() => return None,
         operand if operand.get_type(schema).ok()?.is_string() => {

@@ -6,10 +6,19 @@ use ancho_core::{
     calendar::offsets::changing_zone,
     expressions::{columns_of, try_changed},
     literals,
+    schema::item_of,
 };
-use arrow::{array::ArrayRef, compute::cast, datatypes::DataType};
+use arrow::{
+    array::ArrayRef,
+    compute::{CastOptions, cast, cast_with_options},
+    datatypes::DataType,
+};
 use datafusion::{
-    common::{DFSchema, ScalarValue, tree_node::Transformed, utils::take_function_args},
+    common::{
+        DFSchema, ScalarValue,
+        tree_node::Transformed,
+        utils::{base_type, take_function_args},
+    },
     error::Result,
     logical_expr::{
         Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarFunctionArgs, ScalarUDF, TryCast, lit,
@@ -83,7 +92,7 @@ fn is_string(data_type: &DataType) -> bool {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Mode {
+pub(super) enum Mode {
     Strict,
     Lenient,
     /// Arrow's cast, in a form that a second analysis does not take for an explicit one.
@@ -91,8 +100,8 @@ enum Mode {
 }
 
 impl Mode {
-    /// Takes a string, and a NULL of the result's type.
-    fn function(self) -> Arc<ScalarUDF> {
+    /// Takes a string or a list of them, and a NULL of the result's type.
+    pub(super) fn function(self) -> Arc<ScalarUDF> {
         let name = match self {
             Self::Strict => "ancho_read_text",
             Self::Lenient => "ancho_try_read_text",
@@ -106,6 +115,12 @@ impl Mode {
     fn read(self, strings: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
         Ok(match self {
             Self::Verbatim => cast(strings, to)?,
+            _ if item_of(strings.data_type()).is_some() => {
+                let item = base_type(to);
+                let spelled = offsets::respelled(strings, &|text| respell(text, &item))?;
+                let options = CastOptions { safe: self == Self::Lenient, ..CastOptions::default() };
+                cast_with_options(&spelled, to, &options)?
+            }
             _ => literals::read(strings, to, self == Self::Lenient, respell)?,
         })
     }

@@ -191,7 +191,11 @@ pub fn without_rounding(mut cast: Expr, schema: &DFSchema, may_widen: bool) -> R
     // A later rule must see which part of a document is cast.
     let is_json = matches!(&*operand, Expr::ScalarFunction(call) if json::returns_json(call.name()));
     let is_unsettled = may_widen && to.is_integer() && operand.get_type(schema).is_ok_and(|own| own.is_integer());
-    if is_unsettled || (!is_json && is_affected(operand, to, schema)) {
+    // It did not respell the items of a list, so a bare number counted months.
+    let is_interval = |from: &DataType, to: &DataType| from.is_string() && matches!(to, DataType::Interval(_));
+    let has_months =
+        item_of(to).is_some() && operand.get_type(schema).is_ok_and(|own| any_leaves(&own, to, is_interval));
+    if is_unsettled || has_months || (!is_json && is_affected(operand, to, schema)) {
         *operand = Conversion { rounds: false, is_try }.call(take(operand), to)?;
     }
     Ok(cast)

@@ -205,6 +205,16 @@ fn days_can_be_added_across_changes_of_the_offset() {
             ),
             Gives("SELECT to_unixtime(('{2024-03-31 02:30:00}'::timestamptz[])[1])", "1711848600"),
             Gives("SELECT t = (concat('{', s, '}')::timestamptz[])[1] FROM said", "true,true,true"),
+            // The items of a list are read like single strings.
+            Gives("SELECT t = ([s]::timestamptz[])[1] FROM said", "true,true,true"),
+            Gives("SELECT t = ([[s]]::timestamptz[][])[1][1] FROM said", "true,true,true"),
+            Gives("SELECT to_unixtime((['2024-01-01 09:00']::timestamptz[])[1])", "1704096000"),
+            Gives("SELECT extract(hour FROM (['2024-01-01 09:00+02']::timestamp[])[1]) = 9", "true"),
+            Gives("SELECT extract(hour FROM ([['2024-01-01 09:00+02']]::timestamp[][])[1][1]) = 9", "true"),
+            Gives("SELECT count(d) FROM unnest(TRY_CAST(['Jan 5, 2024', 'x', NULL] AS DATE[])) AS u(d)", "1"),
+            Gives("SELECT (['1e2']::decimal(5, 1)[])[1] = 100", "true"),
+            Gives("SELECT (['30']::interval[])[1] = INTERVAL '30 seconds'", "true"),
+            Gives("SELECT in_dialect('ancho 0.3', (['30']::interval[])[1])::text LIKE '%mon%'", "true"),
             Gives("SELECT in_dialect('postgresql', t = s::timestamptz) FROM said", "true,true,true"),
             Gives("SELECT count(in_dialect('ancho 0.3', TRY_CAST(s AS TIMESTAMPTZ))) FROM said", "1"),
             Gives(

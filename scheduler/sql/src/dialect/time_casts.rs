@@ -8,7 +8,7 @@ use ancho_core::{
 use ancho_semantics::{dialect::time::offsets, functions::casts::any_leaves};
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::DFSchema,
+    common::{DFSchema, utils::base_type},
     logical_expr::{Expr, cast},
 };
 
@@ -32,6 +32,10 @@ pub(crate) fn read_as(dialect: SqlDialect, value: Expr, to: &DataType, schema: &
             }
             _ => false,
         },
+        lists if lists.is_nested() && is_local(&base_type(lists)) => {
+            let own = type_of(&value, schema);
+            own.is_nested() && base_type(&own).is_string()
+        }
         // PostgreSQL's dialect has its own rules for a string.
         other => is_local(other) && !dialect.is_postgresql() && type_of(&value, schema).is_string(),
     };

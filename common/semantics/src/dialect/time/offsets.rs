@@ -4,9 +4,12 @@
 //! offset skips or repeats, and knows no such change after 2099. No upstream report is known.
 use std::{borrow::Cow, sync::Arc};
 
-use ancho_core::calendar::{
-    instants::on_arrays,
-    offsets::{LISTED_UNTIL, offset_at_local, parse_zone, without_offset},
+use ancho_core::{
+    calendar::{
+        instants::on_arrays,
+        offsets::{LISTED_UNTIL, offset_at_local, parse_zone, without_offset},
+    },
+    schema::item_of,
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, StringViewArray, make_array, timezone::Tz},
@@ -71,12 +74,9 @@ pub(crate) fn instant(text: &str, zone: &Tz) -> Option<String> {
 
 fn as_local_function() -> Arc<ScalarUDF> {
     let invoke = |call: ScalarFunctionArgs| {
-        // The cast respells a string, but not the items of a list.
-        let is_list = call.args[0].data_type().is_nested();
         let local = |text: &str| {
             let local = without_offset(text);
-            let spelled = if is_list { Kind::WrittenTime.normalize(local) } else { None };
-            spelled.or_else(|| (local.len() < text.len()).then(|| local.to_owned()))
+            (local.len() < text.len()).then(|| local.to_owned())
         };
         on_arrays(&call.args, |texts| respelled(&texts[0], &local))
     };
@@ -97,10 +97,11 @@ fn in_zone_function() -> Arc<ScalarUDF> {
 }
 
 /// Strings, or lists of them, in their own type. Most need no other spelling, and are not copied.
-fn respelled(values: &ArrayRef, respell: &dyn Fn(&str) -> Option<String>) -> Result<ArrayRef> {
-    if let Some(lists) = values.as_list_opt::<i32>() {
-        let items = respelled(lists.values(), respell)?.to_data();
-        return Ok(make_array(lists.to_data().into_builder().child_data(vec![items]).build()?));
+pub(crate) fn respelled(values: &ArrayRef, respell: &dyn Fn(&str) -> Option<String>) -> Result<ArrayRef> {
+    if item_of(values.data_type()).is_some() {
+        let lists = values.to_data();
+        let items = respelled(&make_array(lists.child_data()[0].clone()), respell)?.to_data();
+        return Ok(make_array(lists.into_builder().child_data(vec![items]).build()?));
     }
     let texts = cast(values, &DataType::Utf8View)?;
     let texts = texts.as_string_view();
