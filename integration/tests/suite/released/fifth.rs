@@ -15,7 +15,6 @@ const REFUSED: &[(&str, &str)] = &[
     ("INSERT INTO parents VALUES (1)", "SQLSTATE 23505"),
     ("SELECT word FROM words ORDER BY word", "SQLSTATE 0A000"),
     ("INSERT INTO rounded (x) VALUES (8.6)", "SQLSTATE 23514"),
-    ("SELECT * FROM erased FOR VERSION AS OF 1", "was purged"),
     ("DELETE FROM keyed", "write_mode: acceleration"),
 ];
 
@@ -61,4 +60,19 @@ fn check_effects(fixture: &mut Fixture) -> anyhow::Result<()> {
 #[test]
 fn each_stored_form_has_its_effect() {
     with_copy(|| Fixture::of(FIFTH), check_effects);
+}
+
+/// The refusal also speaks of expiry, so the clocks are within the retention, and an older table still has its history.
+#[test]
+fn a_purge_lasts() {
+    with_copy(
+        || Fixture::of(FIFTH),
+        |fixture| {
+            fixture.set_clocks_to("2026-01-01T18:00:00Z")?;
+            fixture.up()?;
+            gives(fixture, "SELECT count(*) FROM children FOR VERSION AS OF 0", &["0"])?;
+            fails_with(fixture.sql("SELECT * FROM erased FOR VERSION AS OF 0"), "was purged")?;
+            fails_with(fixture.sql("SELECT * FROM erased FOR VERSION AS OF 1"), "was purged")
+        },
+    );
 }

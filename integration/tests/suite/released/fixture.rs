@@ -127,7 +127,11 @@ impl Fixture {
 
     /// Sets the nodes' clocks to within the retention of what was written in January 2026, which is at most 90 days.
     pub fn set_clocks_back(&mut self) -> anyhow::Result<()> {
-        let behind = SystemTime::now().duration_since(humantime::parse_rfc3339("2026-01-10T00:00:00Z")?)?;
+        self.set_clocks_to("2026-01-10T00:00:00Z")
+    }
+
+    pub fn set_clocks_to(&mut self, time: &str) -> anyhow::Result<()> {
+        let behind = SystemTime::now().duration_since(humantime::parse_rfc3339(time)?)?;
         self.environment.extend([
             ("LD_PRELOAD", clock_library()?.display().to_string()),
             ("FAKETIME", format!("-{}", behind.as_secs())),
