@@ -12,7 +12,7 @@ use datafusion::{
     logical_expr::{Expr, cast},
 };
 
-use super::numbers::{text_of, type_of};
+use super::numbers::type_of;
 
 pub(crate) const REMEDY: &str = "quote a date, as in '2024-06-01', or convert the number, as by to_timestamp(seconds), CAST(days AS DATE) or \
                       n * INTERVAL '1 second'";
@@ -23,22 +23,10 @@ pub(crate) fn is_local(data_type: &DataType) -> bool {
 
 /// The operand of a cast, without an offset that the type ignores.
 pub(crate) fn read_as(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
-    let has_offsets = match to {
-        DataType::List(item) if is_local(item.data_type()) => match type_of(&value, schema) {
-            DataType::List(own) => own.data_type().is_string(),
-            // The text of a list of one dimension.
-            _ if text_of(&value).is_some_and(|text| text.contains(':') && text.matches(['{', '[']).count() == 1) => {
-                return offsets::as_local(cast(value, DataType::new_list(DataType::Utf8View, true)));
-            }
-            _ => false,
-        },
-        lists if lists.is_nested() && is_local(&base_type(lists)) => {
-            let own = type_of(&value, schema);
-            own.is_nested() && base_type(&own).is_string()
-        }
-        // PostgreSQL's dialect has its own rules for a string.
-        other => is_local(other) && !dialect.is_postgresql() && type_of(&value, schema).is_string(),
-    };
+    // PostgreSQL's dialect has its own rules for a single value.
+    let has_offsets = is_local(&base_type(to))
+        && (to.is_nested() || !dialect.is_postgresql())
+        && base_type(&type_of(&value, schema)).is_string();
     if has_offsets { offsets::as_local(value) } else { value }
 }
 

@@ -31,14 +31,28 @@ pub(super) fn functions() -> [Arc<ScalarUDF>; 2] {
     [as_local_function(), in_zone_function()]
 }
 
-/// A string, or a list of them, without the offset that a date or a timestamp without a zone ignores.
+/// A string, a list of them or its text, without the offsets that a date or a timestamp without a zone ignores.
 #[must_use]
 pub fn as_local(value: Expr) -> Expr {
     match value.as_literal().and_then(|text| text.try_as_str()) {
-        Some(Some(text)) if without_offset(text) != text => lit(without_offset(text)),
-        Some(_) => value,
+        Some(text) => text.and_then(without_offsets).map_or(value, lit),
         None => as_local_function().call(vec![value]),
     }
+}
+
+/// `None` if there are none. The text of a list stays text, so that its cast still decides what is malformed.
+fn without_offsets(text: &str) -> Option<String> {
+    const ENDS: [char; 5] = [',', '}', ']', '"', '\''];
+    let local = if text.trim_start().starts_with(['{', '[']) {
+        let parts = text.split_inclusive(ENDS).flat_map(|part| {
+            let item = part.trim_end_matches(ENDS);
+            [without_offset(item), &part[item.len()..]]
+        });
+        Cow::Owned(parts.collect::<String>())
+    } else {
+        Cow::Borrowed(without_offset(text))
+    };
+    (local.len() < text.len()).then(|| local.into_owned())
 }
 
 /// A string that Arrow reads as the right instant in `zone`.
@@ -73,13 +87,7 @@ pub(crate) fn instant(text: &str, zone: &Tz) -> Option<String> {
 }
 
 fn as_local_function() -> Arc<ScalarUDF> {
-    let invoke = |call: ScalarFunctionArgs| {
-        let local = |text: &str| {
-            let local = without_offset(text);
-            (local.len() < text.len()).then(|| local.to_owned())
-        };
-        on_arrays(&call.args, |texts| respelled(&texts[0], &local))
-    };
+    let invoke = |call: ScalarFunctionArgs| on_arrays(&call.args, |texts| respelled(&texts[0], &without_offsets));
     Udf::of_any(AS_LOCAL, 1, |types| Ok(types[0].clone()), invoke).adding_no_nulls().named_as_argument().function()
 }
 
