@@ -145,7 +145,7 @@ mod full {
         ),
         ("DROP INDEX by_b", "0"),
         ("DROP INDEX by_b", "!2BP01 constraint of table whole"),
-        ("DROP INDEX IF EXISTS by_b", "0"),
+        ("DROP INDEX IF EXISTS by_b", "!2BP01 constraint of table whole"),
         ("INSERT INTO c VALUES (0, 3)", "1"),
         ("ALTER TABLE c DROP COLUMN z", "0"),
         ("ALTER TABLE c DROP CONSTRAINT c_check", "!42704 c_check"),

@@ -217,10 +217,9 @@ impl IndexChange {
             }
             return if if_exists { Ok(0) } else { Err(missing()) };
         };
-        // Release 0.2.0 knows no index of a constraint, and programs may rely on `IF EXISTS` to skip it.
         if matches!(self, Self::Drop) && !table.constraints()?.index_forms().contains_key(&index.table) {
             let text = format!("index {} belongs to a constraint of table {}; drop that", index.table, table.name);
-            return if if_exists { Ok(0) } else { Err(Error::invalid(text).with(Condition::HasDependents)) };
+            return Err(Error::invalid(text).with(Condition::HasDependents));
         }
         if let Self::Rename(to) = self
             && !table.primary_key.is_empty()
