@@ -217,6 +217,21 @@ mod full {
         ("ALTER TABLE m ADD COLUMN IF NOT EXISTS c INT DEFAULT 9", "0"),
         ("INSERT INTO m (k) VALUES (5)", "1"),
         ("SELECT * FROM m", "2 25 9, 3 7 9, 4 40 9, 5 NULL 9"),
+        // `MERGE` and `ON CONFLICT` read strings as `UPDATE` does.
+        ("CREATE TABLE spelled (k INT PRIMARY KEY, ts TIMESTAMP, d DATE, n DECIMAL(5, 1), r REAL, l TIMESTAMP[])", "0"),
+        ("INSERT INTO spelled (k) VALUES (1), (2)", "2"),
+        (
+            "INSERT INTO spelled (k) VALUES (1) ON CONFLICT (k) DO UPDATE SET ts = '2024-01-03 09:00', \
+             d = 'Jan 5, 2024', n = '1e2', l = '{2024-01-03 09:00+02}' RETURNING ts, d, n, l[1]",
+            "2024-01-03T09:00:00 2024-01-05 100.0 2024-01-03T09:00:00",
+        ),
+        (
+            "MERGE INTO spelled USING (SELECT 2 AS j, '2024-01-03 09:00+02' AS s) src ON k = j \
+             WHEN MATCHED THEN UPDATE SET ts = s, l = [s] RETURNING ts, l[1]",
+            "2024-01-03T09:00:00 2024-01-03T09:00:00",
+        ),
+        ("INSERT INTO spelled (k) VALUES (1) ON CONFLICT (k) DO UPDATE SET r = '1e300'", "!22003 REAL"),
+        ("UPDATE spelled SET l = '{2024-01-03 10:00+02}' WHERE k = 1 RETURNING l[1]", "2024-01-03T10:00:00"),
     ];
 
     fn keys(values: &[i32]) -> Result<RecordBatch> {

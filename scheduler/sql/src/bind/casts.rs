@@ -21,7 +21,7 @@ use arrow::datatypes::{
     DECIMAL_DEFAULT_SCALE, DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, Field, FieldRef, IntervalUnit,
     TimeUnit,
 };
-use datafusion::common::DFSchema;
+use datafusion::common::{DFSchema, utils::base_type};
 use datafusion::logical_expr::{
     Cast, Expr, ExprSchemable, TryCast, cast, lit,
     planner::TypePlanner,
@@ -199,6 +199,9 @@ impl Binder<'_> {
             *value = prepared(self.dialect, std::mem::take(value), &to, scope.schema)?;
             if may_round && (from.is_numeric() || from.is_null()) {
                 *value = casts::converted(std::mem::take(value), &to)?;
+            } else if base_type(&from).is_string() && !to.is_string() {
+                // The rules that read strings see only a plain cast, which `UPDATE` has too.
+                *value = cast(std::mem::take(value), to);
             }
         }
         self.adapted(arrow_cast.call(values), scope)

@@ -227,9 +227,11 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
 
 /// A value in the column's type: all branches of a `CASE` must have one.
 pub(super) fn typed(value: &str, data_type: &DataType) -> String {
-    if !is_cast(data_type) {
+    let list = list_of_times(data_type);
+    if list.is_none() && !is_cast(data_type) {
         return format!("({value})");
     }
+    let data_type = list.as_ref().unwrap_or(data_type);
     // Arrow's cast would take a string for its own bytes, or for a time in the column's zone.
     let value = match data_type {
         DataType::Timestamp(unit, Some(zone)) if &**zone != "+00:00" => {
@@ -241,6 +243,13 @@ pub(super) fn typed(value: &str, data_type: &DataType) -> String {
         _ => value.to_owned(),
     };
     format!("ancho_assign({value}, '{}')", data_type.to_string().replace('\'', "''"))
+}
+
+/// The type of such a list, without what a column notes about its items. A `CASE` would move their offsets to UTC.
+fn list_of_times(data_type: &DataType) -> Option<DataType> {
+    let DataType::List(item) = data_type else { return None };
+    let item = item.data_type();
+    Some(DataType::new_list(if item.is_temporal() { item.clone() } else { list_of_times(item)? }, true))
 }
 
 /// Whether [`typed`] gives a value this type.
