@@ -36,7 +36,7 @@ pub(super) fn kind(value: &str) -> Option<Kind> {
 }
 
 /// What stands among numbers for one that is unknown or beyond a limit, and hardly names a column.
-fn is_placeholder(value: &str) -> bool {
+pub(super) fn is_placeholder(value: &str) -> bool {
     is_null_marker(value)
         // Other signs, such as `#` and `%`, name columns.
         || matches!(value, "" | "-" | "--" | "?" | "NaN" | "nan")

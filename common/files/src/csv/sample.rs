@@ -2,7 +2,7 @@
 use std::{collections::HashSet, ops::Range};
 
 use super::{
-    rows::is_null_marker,
+    header::is_placeholder,
     syntax::Syntax,
     tokenizer::{Fields, Kind, Tokenizer},
 };
@@ -180,7 +180,8 @@ impl Sample {
     pub fn is_like_rows(&self, index: usize) -> bool {
         let record = &self.records[index];
         let mut rows = self.records[index + 1..].iter().filter(|row| row.fields != record.fields);
-        record.filled().any(|value| is_null_marker(&value.to_uppercase()) || matches!(value, "-" | "?" | "NaN"))
+        // Classes such as `<18` name columns.
+        record.filled().any(|value| is_placeholder(value) && !value.starts_with(['<', '>']))
             || rows.any(|row| row.fields.iter().zip(&record.fields).any(|(a, b)| a == b && !a.trim().is_empty()))
     }
 

@@ -88,6 +88,7 @@ const DETECTED: &[(&str, &str, &str)] = &[
     ("k;x\na;  1.200", "k|x / a|  1.200", "'.' for 1.2 or ',' for 1200"),
     (",,v\na,x,p\nb,y,q", "column_1|column_2|v / a|x|p / b|y|q", "csv_skip_rows to 1 or 0"),
     (",,v\na,x,NA\nb,y,1", "column_1|column_2|v BIGINT / a|x|NULL / b|y|1", "csv_skip_rows to 1 or 0"),
+    (",,v\na,x,none\nb,y,1", "column_1|column_2|v / a|x|none / b|y|1", "csv_skip_rows to 1 or 0"),
 ];
 
 /// The file, part of the error or the notes, the option that it advises, and the table with that option.
