@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use ancho_core::{
-    calendar::offsets::changing_zone,
+    calendar::{infinity, offsets::changing_zone},
     expressions::{columns_of, try_changed},
     literals,
     schema::item_of,
 };
 use arrow::{
-    array::ArrayRef,
+    array::{Array, ArrayRef, AsArray, ListArray},
     compute::{CastOptions, cast, cast_with_options},
-    datatypes::DataType,
+    datatypes::{DataType, Field},
 };
 use datafusion::{
     common::{
@@ -66,7 +66,10 @@ impl ReadTextForms {
             }
             return Ok(true);
         }
-        if !literals::has_text_form(to) || !operand.get_type(schema).is_ok_and(|from| is_string(&from)) {
+        let is_read = |from: DataType| {
+            is_string(&from) || (item_of(to).is_some() && base_type(to).is_binary() && is_string(&base_type(&from)))
+        };
+        if !literals::has_text_form(to) || !operand.get_type(schema).is_ok_and(is_read) {
             return Ok(false);
         }
         let text = std::mem::take(operand).unalias();
@@ -116,13 +119,31 @@ impl Mode {
         Ok(match self {
             Self::Verbatim => cast(strings, to)?,
             _ if item_of(strings.data_type()).is_some() => {
-                let item = base_type(to);
-                let spelled = offsets::respelled(strings, &|text| respell(text, &item))?;
-                let options = CastOptions { safe: self == Self::Lenient, ..CastOptions::default() };
-                cast_with_options(&spelled, to, &options)?
+                cast_with_options(&self.read_items(strings, &base_type(to))?, to, &self.options())?
             }
             _ => literals::read(strings, to, self == Self::Lenient, respell)?,
         })
+    }
+
+    /// Reads the strings in lists of any depth as single ones are read.
+    fn read_items(self, values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
+        if let Some(item) = item_of(values.data_type()) {
+            let lists = cast(values, &DataType::List(Arc::clone(item)))?;
+            let lists = lists.as_list::<i32>();
+            let items = self.read_items(lists.values(), to)?;
+            let field = Arc::new(Field::new_list_field(items.data_type().clone(), true));
+            return Ok(Arc::new(ListArray::try_new(field, lists.offsets().clone(), items, lists.nulls().cloned())?));
+        }
+        if to.is_binary() {
+            return self.read(values, to);
+        }
+        let spelled = offsets::respelled(values, &|text| respell(text, to))?;
+        let read = |texts: &ArrayRef| cast_with_options(texts, to, &self.options());
+        Ok(if infinity::of(to).is_some() { infinity::around(&spelled, read)? } else { read(&spelled)? })
+    }
+
+    fn options(self) -> CastOptions<'static> {
+        CastOptions { safe: self == Self::Lenient, ..CastOptions::default() }
     }
 
     fn read_one(self, text: &ScalarValue, to: &DataType) -> Result<ScalarValue> {

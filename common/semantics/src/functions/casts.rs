@@ -191,11 +191,17 @@ pub fn without_rounding(mut cast: Expr, schema: &DFSchema, may_widen: bool) -> R
     // A later rule must see which part of a document is cast.
     let is_json = matches!(&*operand, Expr::ScalarFunction(call) if json::returns_json(call.name()));
     let is_unsettled = may_widen && to.is_integer() && operand.get_type(schema).is_ok_and(|own| own.is_integer());
-    // It did not respell the items of a list, so a bare number counted months.
+    // It did not read the items of a list: a bare number counted months, and only those of `ARRAY[…]` had escapes.
     let is_interval = |from: &DataType, to: &DataType| from.is_string() && matches!(to, DataType::Interval(_));
-    let has_months =
-        item_of(to).is_some() && operand.get_type(schema).is_ok_and(|own| any_leaves(&own, to, is_interval));
-    if is_unsettled || has_months || (!is_json && is_affected(operand, to, schema)) {
+    let is_bytes = |from: &DataType, to: &DataType| from.is_string() && to.is_binary();
+    let has_escapes = !is_try
+        && matches!(to, DataType::List(item) if item.data_type().is_binary())
+        && matches!(&*operand, Expr::ScalarFunction(call) if call.name() == "make_array");
+    let is_unread = item_of(to).is_some()
+        && operand
+            .get_type(schema)
+            .is_ok_and(|own| any_leaves(&own, to, is_interval) || (!has_escapes && any_leaves(&own, to, is_bytes)));
+    if is_unsettled || is_unread || (!is_json && is_affected(operand, to, schema)) {
         *operand = Conversion { rounds: false, is_try }.call(take(operand), to)?;
     }
     Ok(cast)

@@ -81,6 +81,15 @@ const BINARY_NAMES: Steps = &[
     ("ALTER TABLE bytes ADD COLUMN c BINARY", Ok("")),
     (r"INSERT INTO bytes VALUES ('\x01', ARRAY['\x02'::BLOB], CAST('\x03' AS VARBINARY))", Ok("")),
     ("SELECT encode(a, 'hex'), encode(b[1], 'hex'), encode(c, 'hex') FROM bytes", Ok("01,02,03")),
+    // The items of a list are read like single strings.
+    (r"UPDATE bytes SET b = ARRAY['\x41']", Ok("")),
+    ("SELECT encode(b[1], 'hex') FROM bytes", Ok("41")),
+    (r"MERGE INTO bytes USING (SELECT ARRAY['\x42'] AS s) src ON true WHEN MATCHED THEN UPDATE SET b = s", Ok("")),
+    ("SELECT encode(b[1], 'hex') FROM bytes", Ok("42")),
+    (r"SELECT encode((ARRAY[ARRAY['\x41']]::BYTEA[][])[1][1], 'hex')", Ok("41")),
+    (r"SELECT count(b) FROM unnest(TRY_CAST(ARRAY['\x41', '\x4'] AS BYTEA[])) AS u(b)", Ok("1")),
+    (r"SELECT in_dialect('ancho 0.3', encode((ARRAY['\x41']::BYTEA[])[1], 'hex'))", Ok("41")),
+    (r"SELECT in_dialect('ancho 0.3', encode((string_to_array('\x41', ',')::BYTEA[])[1], 'hex'))", Ok("5c783431")),
     ("ALTER TABLE bytes ADD COLUMN d BINARY(16)", Err("the length of BINARY(16) is not supported")),
 ];
 

@@ -15,7 +15,7 @@ use ancho_core::{
 use ancho_semantics::dialect::time::{offsets, untyped, zones};
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
-    common::DFSchema,
+    common::{DFSchema, utils::base_type},
     logical_expr::{Cast, Distinct, Expr, LogicalPlan, TryCast, cast, sqlparser::ast},
 };
 
@@ -90,7 +90,7 @@ impl Binder<'_> {
             }
             Expr::BinaryExpr(pair) if compares(pair.op) => read_beside(vec![&mut pair.left, &mut pair.right], schema),
             Expr::Between(range) => read_beside(vec![&mut range.expr, &mut range.low, &mut range.high], schema),
-            Expr::InList(list) if is_local(&type_of(&list.expr, schema)) => {
+            Expr::InList(list) if is_local(&base_type(&type_of(&list.expr, schema))) => {
                 read_beside(list.list.iter_mut().chain([list.expr.as_mut()]).collect(), schema);
             }
             Expr::Case(case) => {
@@ -113,7 +113,7 @@ impl Binder<'_> {
         }
         let types = Vec::from_iter(values.iter().map(|value| type_of(value, schema)));
         let Some(zone) = types.iter().find_map(zone_of) else {
-            if types.iter().any(is_local) {
+            if types.iter().any(|own| is_local(&base_type(own))) {
                 read_beside(values, schema);
             }
             return;
@@ -210,9 +210,9 @@ fn is_fixed(zone: &Expr) -> bool {
     }
 }
 
-/// Drops the offsets of strings that take the type of a date or a local time beside them.
+/// Drops the offsets of strings that take the type of a date or a local time beside them, or of a list of those.
 fn read_beside(values: Vec<&mut Expr>, schema: &DFSchema) {
-    let types = Vec::from_iter(values.iter().map(|value| type_of(value, schema)));
+    let types = Vec::from_iter(values.iter().map(|value| base_type(&type_of(value, schema))));
     if !types.iter().any(is_local) || types.iter().any(|own| zone_of(own).is_some()) {
         return;
     }

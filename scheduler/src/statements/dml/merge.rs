@@ -227,7 +227,7 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
 
 /// A value in the column's type: all branches of a `CASE` must have one.
 pub(super) fn typed(value: &str, data_type: &DataType) -> String {
-    let list = list_of_times(data_type);
+    let list = list_to_read(data_type);
     if list.is_none() && !is_cast(data_type) {
         return format!("({value})");
     }
@@ -245,11 +245,12 @@ pub(super) fn typed(value: &str, data_type: &DataType) -> String {
     format!("ancho_assign({value}, '{}')", data_type.to_string().replace('\'', "''"))
 }
 
-/// The type of such a list, without what a column notes about its items. A `CASE` would move their offsets to UTC.
-fn list_of_times(data_type: &DataType) -> Option<DataType> {
+/// The type of a list of times or bytes, without what a column notes about its items. A `CASE` would misread their strings.
+fn list_to_read(data_type: &DataType) -> Option<DataType> {
     let DataType::List(item) = data_type else { return None };
     let item = item.data_type();
-    Some(DataType::new_list(if item.is_temporal() { item.clone() } else { list_of_times(item)? }, true))
+    let item = if item.is_temporal() || item.is_binary() { item.clone() } else { list_to_read(item)? };
+    Some(DataType::new_list(item, true))
 }
 
 /// Whether [`typed`] gives a value this type.
