@@ -83,9 +83,15 @@ pub async fn snapshots(engine: &StatementContext, body: &[u8]) -> Result<Value> 
 /// What the head lists; what the schedulers remember where the store does not answer.
 async fn list(engine: &StatementContext, name: &TableName) -> Result<Value> {
     let state = engine.node().linearizable().await?;
+    let access = engine.access(&state)?;
+    let is_shown =
+        |head: Option<&Head>, entry: &HeadEntry| filed::check_entry((&state, &access), name, head, entry).is_ok();
     if !state.has_relation(name) {
-        let entries = entries_in(&filed::folders(&state, name)).await?;
-        let dropped = state.dropped_as(name).pop().map(|dropped| dropped.table.version);
+        let mut entries = entries_in(&filed::folders(&state, name)).await?;
+        entries.retain(|entry| is_shown(None, entry));
+        let dropped = state.dropped_as(name).pop().map(|dropped| &dropped.table);
+        let dropped = dropped.filter(|table| state.check_former_table(&access, name, Some(table.id)).is_ok());
+        let dropped = dropped.map(|table| table.version);
         if let Some(version) = dropped.or(entries.last().map(|entry| entry.table_version)) {
             let snapshots: Value = entries.iter().map(|entry| listed(&state, None, None, entry)).collect();
             return Ok(
@@ -120,15 +126,20 @@ async fn list(engine: &StatementContext, name: &TableName) -> Result<Value> {
                 entries.retain(|entry| head.entry(entry.id).is_none());
                 entries.extend_from_slice(&head.snapshots);
             }
+            entries.retain(|entry| is_shown(head.as_ref(), entry));
+            let is_listed = |id: &Uuid| entries.iter().any(|entry| entry.id == *id);
             answer["snapshots"] =
                 entries.iter().map(|entry| listed(&state, Some(&*table), head.as_ref(), entry)).collect();
             if let Some(head) = &head {
-                answer["current"] = json!(head.current);
+                answer["current"] = json!(head.current.filter(is_listed));
                 match engine.publisher().incomplete(&state, &table, head).await {
-                    Ok(incomplete) => answer["incomplete"] = json!(incomplete),
+                    Ok(mut incomplete) => {
+                        incomplete.retain(|id, _| is_listed(id));
+                        answer["incomplete"] = json!(incomplete);
+                    }
                     Err(error) => answer["store_error"] = json!(error.message),
                 }
-                if let Some(pinned) = head.pinned {
+                if let Some(pinned) = head.pinned.filter(is_listed) {
                     answer["pinned_snapshot_id"] = json!(pinned);
                 }
             }

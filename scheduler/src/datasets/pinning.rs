@@ -17,7 +17,7 @@ use futures::FutureExt;
 use uuid::Uuid;
 
 use super::mirror::mirrored;
-use crate::context::StatementContext;
+use crate::{context::StatementContext, snapshot::filed};
 
 /// Pins a snapshot of a table, or with `None` unpins it; answers the head once queries read what it says.
 ///
@@ -31,6 +31,7 @@ pub(crate) async fn choose(engine: &StatementContext, name: &TableName, pin: Opt
         propose(engine.node(), Command::DropTable { name: name.pinned(), if_exists: true }).await?;
         return Ok(head);
     };
+    caller.await_store(authorize(engine, name, id).boxed()).await?;
     let head = caller.await_store_leaving(left, engine.publisher().pin(name, id).boxed()).await?;
     let state = engine.node().linearizable().await?;
     let table = existing(&state, name)?;
@@ -51,4 +52,17 @@ pub(crate) async fn choose(engine: &StatementContext, name: &TableName, pin: Opt
         Ok(_) => Ok(head),
         Err(error) => Err(told(engine.publisher().suspect(name, error).await)),
     }
+}
+
+/// A pin shows the snapshot's rows, which may be those of a former table of this name.
+async fn authorize(engine: &StatementContext, name: &TableName, id: Uuid) -> Result<()> {
+    let state = engine.node().linearizable().await?;
+    let access = engine.access(&state)?;
+    if access.bypasses_policies() {
+        return Ok(());
+    }
+    let table = existing(&state, name)?;
+    let head = engine.publisher().listed(&state, &table).await?;
+    let entry = head.as_ref().and_then(|head| head.entry(id));
+    entry.map_or(Ok(()), |entry| filed::check_entry((&state, &access), name, head.as_ref(), entry))
 }

@@ -267,7 +267,7 @@ mod tests {
         state.cluster_id = "c".into();
         let cluster = Offline(Arc::new(state));
         let location = SnapshotLocation::parse("s3://b/below", &Default::default()).unwrap();
-        let dropped = Dropped { location, folder: FOLDER.into(), retention: GRACE * 7 };
+        let dropped = Dropped { location, folder: FOLDER.into(), retention: GRACE * 7, readers: None };
         let whole = keys(&store).await;
         for (days, pinned, gone) in [(99, false, false), (7, false, false), (9, true, false), (9, false, true)] {
             assert!(keys(&store).await.is_superset(&whole));
@@ -286,7 +286,7 @@ mod tests {
     async fn the_purge_of_a_dropped_table_may_fail_at_each_request_and_waits_for_a_held_file() {
         let state = cluster_of(&["a"]).0;
         let location = SnapshotLocation::parse("s3://b/below", &Default::default()).unwrap();
-        let dropped = Dropped { location, folder: FOLDER.into(), retention: GRACE };
+        let dropped = Dropped { location, folder: FOLDER.into(), retention: GRACE, readers: None };
         let (held, mark) = (names::file(FOLDER, Uuid::from_u128(11)), format!("{FOLDER}/dropped-1"));
         let sidecar = names::file_metadata(FOLDER, Uuid::from_u128(11));
         let (holding, free) = (Scripted::holding(&state, &[&held]), Scripted::holding(&state, &[]));

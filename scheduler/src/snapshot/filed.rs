@@ -1,7 +1,9 @@
 //! Finds the snapshots that a name stands for. Each is filed under the name that its table had when it was taken.
 use std::sync::Arc;
 
-use ancho_control::state::{ClusterState, PublishedSnapshot, TableName, locations::listed_in, lookup::existing};
+use ancho_control::state::{
+    Access, ClusterState, PublishedSnapshot, TableName, locations::listed_in, lookup::existing,
+};
 use ancho_core::{
     error::Result,
     ids::TableId,
@@ -55,6 +57,23 @@ pub(crate) fn folders(state: &ClusterState, name: &TableName) -> Vec<Folder> {
         add(&left.location, &left.folder, *table);
     }
     found
+}
+
+/// Checks that a listed snapshot is of the table that has the name, or of a former one whose rows the user may have.
+///
+/// # Errors
+/// `PermissionDenied`.
+pub(crate) fn check_entry(
+    (state, access): (&ClusterState, &Access),
+    name: &TableName,
+    head: Option<&Head>,
+    entry: &HeadEntry,
+) -> Result<()> {
+    let id = head.is_none_or(|head| head.cluster_id == state.cluster_id).then_some(TableId(entry.table_id));
+    if state.table(name).is_some_and(|table| Some(table.id) == id) {
+        return Ok(());
+    }
+    state.check_former_table(access, name, id)
 }
 
 /// Opens a snapshot of a name.

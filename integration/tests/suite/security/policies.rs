@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::{SinkExt, TryStreamExt};
 
 use super::{
-    roles::{all, column, compare, start},
+    roles::{all, column, compare, denied, start},
     server::Server,
 };
 use crate::postgres::harness::{connect, rows};
@@ -260,6 +260,13 @@ fn look_ups_keep_their_short_path_and_jwts_their_own_plans() {
         let plans = column(&stranger, &format!("EXPLAIN {LOOK_UP}")).await?;
         ensure!(plans.iter().any(|kind| kind == "short_path"), "{plans:?}");
 
+        let writer = server.client()?.with_token(&user(&server.admin()?, "wes", "none").await?);
+        server.admin()?.update("GRANT CREATE ON SCHEMA public TO wes").await?;
+        let create = "CREATE MATERIALIZED VIEW ids AS SELECT id FROM t";
+        writer.update("SET app.tenant = 'red'").await?;
+        refused(&writer, create, ErrorKind::Unsupported).await?;
+        all(&writer, &["RESET app.tenant", create, "DROP MATERIALIZED VIEW ids"]).await?;
+
         let checked = [
             "GRANT UPDATE ON t TO PUBLIC",
             "CREATE POLICY small ON t AS RESTRICTIVE FOR UPDATE USING (TRUE) WITH CHECK (n < 100)",
@@ -410,6 +417,58 @@ fn policies_outlast_reloads_replacements_and_drops() {
             let found = column(&rita, &format!("SELECT n FROM {table}")).await?;
             ensure!(found == [seen], "{change}: {found:?}");
         }
+        server.stop().await;
+        Ok(())
+    });
+}
+
+/// Whether the snapshots of `t` that a client gets include this one.
+async fn lists(client: &Client, id: &str) -> bool {
+    let answer = client.action("ancho.snapshots", r#"{"table": "t"}"#).await;
+    answer.is_ok_and(|body| String::from_utf8_lossy(&body).contains(id))
+}
+
+#[test]
+fn the_snapshots_of_a_dropped_table_with_policies_stay_with_its_owner() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = start().await?;
+        let (admin, store) = (server.admin()?, tempfile::tempdir()?);
+        admin.apply(&format!("runtime: {{state: {{location: 'file://{}/'}}}}", store.path().display())).await?;
+        let olga = server.client()?.with_token(&user(&admin, "olga", "write").await?);
+        let wes = server.client()?.with_token(&user(&admin, "wes", "write").await?);
+        let mut ids = Vec::new();
+        for table in ["t", "plain"] {
+            let create = format!("CREATE TABLE {table} WITH (undo_retention = '1h') AS SELECT 'secret' AS note");
+            olga.update(&create).await?;
+            olga.update(&format!("CREATE SNAPSHOT OF {table}")).await?;
+            let newest = format!("SELECT snapshot_id FROM system.snapshots WHERE table_name = '{table}'");
+            ids.push(column(&admin, &newest).await?.remove(0));
+        }
+        let (id, of_plain) = (&ids[0], &ids[1]);
+        let read = format!("SELECT note FROM t FOR SNAPSHOT AS OF '{id}'");
+        // The snapshot is older than the row security.
+        all(&olga, &["ALTER TABLE t ENABLE ROW LEVEL SECURITY", "DROP TABLE plain PURGE"]).await?;
+        ensure!(column(&wes, &format!("SELECT note FROM plain FOR SNAPSHOT AS OF '{of_plain}'")).await? == ["secret"]);
+        for change in ["DROP TABLE t", "PURGE DROPPED TABLE t", "CREATE TABLE t AS SELECT 'new' AS note"] {
+            admin.update(change).await?;
+            denied(&wes, &read).await?;
+            refused(&wes, &format!("RESTORE TABLE t FROM SNAPSHOT '{id}' AS u"), ErrorKind::PermissionDenied).await?;
+            ensure!(!lists(&wes, id).await && lists(&olga, id).await, "{change}");
+            ensure!(column(&olga, &read).await? == ["secret"], "{change}");
+        }
+        for sql in [format!("RESTORE TABLE t FROM SNAPSHOT '{id}'"), format!("PIN SNAPSHOT '{id}' OF t")] {
+            refused(&wes, &sql, ErrorKind::PermissionDenied).await?;
+        }
+        olga.update(&format!("RESTORE TABLE t FROM SNAPSHOT '{id}' AS u")).await?;
+        ensure!(column(&olga, "SELECT note FROM u").await? == ["secret"]);
+        ensure!(column(&wes, "SELECT note FROM u").await?.is_empty());
+
+        // Now the cluster knows as little of the table as of one that an earlier release dropped.
+        admin.update("CREATE SNAPSHOT OF t").await?;
+        denied(&wes, &read).await?;
+        ensure!(!lists(&wes, id).await && lists(&admin, id).await);
+        ensure!(column(&admin, &read).await? == ["secret"]);
         server.stop().await;
         Ok(())
     });

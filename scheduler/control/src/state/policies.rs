@@ -508,16 +508,6 @@ impl ClusterState {
         }
     }
 
-    /// Whether a table that exists or was dropped has row security, under whatever name.
-    #[must_use]
-    pub fn is_secured(&self, id: TableId) -> bool {
-        let security = match self.undo.dropped.get(&id) {
-            Some(dropped) => dropped.security.as_ref(),
-            None => self.tables.get(&id).and_then(|table| self.row_security(&table.name)),
-        };
-        security.is_some_and(|own| own.is_enabled)
-    }
-
     /// Whether a plan that reads a table or view may depend on who runs it.
     #[must_use]
     pub fn is_protected(&self, name: &TableName) -> bool {

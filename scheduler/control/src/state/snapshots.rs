@@ -18,6 +18,7 @@ use super::{
     apply::Applied,
     cluster::{ClusterState, Partition, Table},
     command::Outcome,
+    undo::FormerReaders,
 };
 
 /// Snapshots of a table that are listed; the head in the store may list more.
@@ -50,6 +51,9 @@ pub struct Dropped {
     pub folder: String,
     /// How long they outlive it.
     pub retention: Duration,
+    /// Known once the drop is final, unless that was before cluster version 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub readers: Option<FormerReaders>,
 }
 
 /// The right to publish snapshots of a table.
@@ -182,7 +186,7 @@ impl Snapshots {
             && let Ok(policy) = table.snapshot_policy()
         {
             let (location, folder) = (newest.location.clone(), newest.folder.clone());
-            self.dropped.insert(table.id, Dropped { location, folder, retention: policy.retention });
+            self.dropped.insert(table.id, Dropped { location, folder, retention: policy.retention, readers: None });
         }
     }
 

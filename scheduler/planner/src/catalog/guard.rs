@@ -285,10 +285,8 @@ impl Guard {
     /// Grants on a name do not reach a former table of that name, also not through a view. Nor do its policies.
     pub(super) fn check_predecessor(session: &dyn Session, name: &TableName, id: Option<TableId>) -> CommonResult<()> {
         let Some(guard) = session.config().get_extension::<Self>() else { return Ok(()) };
-        let is_secured = guard.restriction(name).is_some() || id.is_some_and(|id| guard.state.is_secured(id));
-        let what = format!("a former table called {name}");
-        guard.access.require_role(Role::Read, &what)?;
-        guard.reader.unless(!is_secured || guard.reader.bypasses_policies(), || format!("the role admin for {what}"))
+        guard.access.require_role(Role::Read, &format!("a former table called {name}"))?;
+        guard.state.check_former_table(&guard.reader, name, id)
     }
 
     fn check_read(&self, name: &TableName) -> CommonResult<()> {

@@ -29,6 +29,15 @@ pub struct Past {
     pub snapshot: Option<Arc<SnapshotSet>>,
 }
 
+impl Past {
+    /// The ID of its table, also if that is gone. `None` for a snapshot of another cluster.
+    #[must_use]
+    pub fn table_id(&self, state: &ClusterState) -> Option<TableId> {
+        let set = self.snapshot.as_ref().filter(|set| set.cluster_id == state.cluster_id);
+        self.table.as_ref().map(|table| table.id).or(set.map(|set| TableId(set.table_id)))
+    }
+}
+
 /// What is looked up in a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Lookup {

@@ -209,7 +209,7 @@ fn find(session: &dyn Session, name: &TableName, moment: &Moment) -> Result<Past
         )));
     }
     if live.zip(past.table.as_ref()).is_none_or(|(live, read)| live.id != read.id) {
-        Guard::check_predecessor(session, name, past.table.as_ref().map(|table| table.id))?;
+        Guard::check_predecessor(session, name, past.table_id(state))?;
     }
     Ok(past)
 }

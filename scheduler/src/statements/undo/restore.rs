@@ -160,11 +160,16 @@ async fn as_new(
         let plan = fitted(attempt.session(), past.rows, table, &[], Drops::Refuse).boxed().await?;
         engine.writer().write(&attempt, &state, table, plan, WriteKind::Fill, caller).await
     });
+    let copy = state.row_security(name).map(|_| PolicyAction::Copy { from: name.clone() });
+    // A former table's policies are not those of the name. Without any, row security shows other users no row.
+    let former = past.table_id(&state).filter(|id| state.table(name).is_none_or(|live| live.id != *id));
+    let secure = former
+        .is_some_and(|id| state.is_secured(id))
+        .then_some(PolicyAction::Switch { is_enabled: Some(true), is_forced: None });
     let filled = async {
         // Before it has rows: the role read may read every new table.
-        if state.row_security(name).is_some() {
-            let change =
-                PolicyChange { table: to, action: PolicyAction::Copy { from: name.clone() }, settings: [].into() };
+        if let Some(action) = secure.or(copy) {
+            let change = PolicyChange { table: to, action, settings: [].into() };
             engine.change_policies(&*engine.node().linearizable().await?, change, &caller.unnamed()).await?;
         }
         if let Some(files) = &copied

@@ -314,7 +314,7 @@ mod tests {
             let table = cluster.create(NewTable { params, ..new_table(name, 1, &["a"]) });
             cluster.load_all();
             cluster.ok(cluster.journaled(table, &location, 0, &manifest));
-            let dropped = Dropped { location, folder: name.into(), retention: Default::default() };
+            let dropped = Dropped { location, folder: name.into(), retention: Default::default(), readers: None };
             cluster.0.snapshots.dropped.insert(TableId(100 + table.0), dropped);
         }
         let definition = ClusterSpec::parse(DATASET).unwrap().datasets[0].definition();

@@ -17,7 +17,7 @@ use ancho_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::grants::allows_drop;
+use super::{FormerReaders, grants::allows_drop};
 use crate::state::{
     Access, ClusterState, Comments, Executor, GrantChange, Outcome, Owned, Privilege, PublishedSnapshot, Securable,
     SnapshotLease, Table, TableName,
@@ -84,10 +84,16 @@ impl DroppedTable {
 
     /// Whether it has row security, and the user neither bypasses that nor owned it.
     pub(in crate::state) fn restricts(&self, access: &Access) -> bool {
-        let is_creator = access.has_role(Role::Write) && self.creator.as_ref().is_some_and(|own| access.inherits(own));
-        let is_owner = self.grants.iter().any(|(user, held)| held.contains(&Privilege::Owner) && access.inherits(user));
-        self.security.as_ref().is_some_and(|own| own.is_enabled)
-            && !(access.bypasses_policies() || is_creator || is_owner)
+        !self.readers().include(access)
+    }
+
+    pub(super) fn readers(&self) -> FormerReaders {
+        let owners = self.grants.iter().filter(|(_, held)| held.contains(&Privilege::Owner));
+        FormerReaders {
+            is_secured: self.security.as_ref().is_some_and(|own| own.is_enabled),
+            owners: owners.map(|(user, _)| user.clone()).collect(),
+            creator: self.creator.clone(),
+        }
     }
 
     /// Forgets what it remembers of other users.
@@ -130,7 +136,7 @@ impl ClusterState {
     pub(in crate::state) fn retire_table(&mut self, id: TableId) {
         // A table is kept only with the columns that its partitions have.
         if self.settle_draft(id).is_err() {
-            return self.remove_table(id);
+            return self.remove_for_good(id);
         }
         let Some(table) = self.tables.get(&id).cloned() else { return };
         self.forget_relayout(id);
@@ -139,7 +145,7 @@ impl ClusterState {
         let retention = self.undo_retention(&table);
         let is_kept = table.dataset.is_none() || table.is_sink() || (table.is_topic() && !table.is_in_memory());
         if retention.is_zero() || !is_kept || table.load.is_some() {
-            return self.remove_table(id);
+            return self.remove_for_good(id);
         }
         let (own, schema) = (Securable::Table(table.name.clone()), Securable::Schema(table.name.schema.clone()));
         let (mut grants, mut droppers) = (BTreeMap::<String, BTreeSet<Privilege>>::new(), BTreeSet::new());
@@ -234,14 +240,15 @@ impl ClusterState {
     /// Makes a drop final.
     pub(in crate::state) fn forget_table(&mut self, id: TableId) {
         self.release_layout(id);
-        if self.undo.dropped.remove(&id).is_some() {
-            self.remove_table(id);
+        if self.undo.dropped.contains_key(&id) {
+            self.remove_for_good(id);
             self.forget_foreign_keys(id);
         }
     }
 
     /// A new user of the same name inherits nothing.
     pub(in crate::state) fn forget_user_in_dropped(&mut self, user: &str) {
+        self.replace_former_reader(user, None);
         for dropped in self.undo.dropped.values_mut() {
             dropped.grants.remove(user);
             dropped.droppers.remove(user);
@@ -251,6 +258,7 @@ impl ClusterState {
     }
 
     pub(in crate::state) fn rename_user_in_dropped(&mut self, user: &str, to: &str) {
+        self.replace_former_reader(user, Some(to));
         for dropped in self.undo.dropped.values_mut() {
             crate::state::roles::rename_key(&mut dropped.grants, user, Some(to));
             if dropped.droppers.remove(user) {

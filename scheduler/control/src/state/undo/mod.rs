@@ -3,6 +3,7 @@ mod dropped;
 mod grants;
 mod history;
 mod lineage;
+mod readers;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ use self::lineage::Lineage;
 pub use self::{
     dropped::DroppedTable,
     history::{Point, Queue, Run, Span, Stamp},
+    readers::FormerReaders,
 };
 use super::{
     apply::Applied,
