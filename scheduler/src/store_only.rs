@@ -1,7 +1,10 @@
 //! Which tables depend on the object store for reads, for the cluster status.
 use std::collections::BTreeMap;
 
-use ancho_control::raft::RaftNode;
+use ancho_control::{
+    raft::RaftNode,
+    state::{Access, ClusterState},
+};
 use ancho_core::{node_calls::decode, snapshot::STORE_ONLY_CALL};
 use ancho_exec::plan::channels::Channels;
 use serde_json::Value;
@@ -23,6 +26,14 @@ impl StoreOnly {
             }
         }
         Self(tables)
+    }
+
+    /// Without the tables whose policies restrict the user.
+    pub(crate) fn visible_to(mut self, access: &Access, state: &ClusterState) -> Self {
+        for (name, _) in state.all_row_security().filter(|(name, _)| state.hides_part(access, name)) {
+            self.0.remove(&name.to_string());
+        }
+        self
     }
 
     pub(crate) fn add_to_status(self, status: &mut Value) {

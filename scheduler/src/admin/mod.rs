@@ -44,9 +44,7 @@ impl StatementContext {
                 let text = std::str::from_utf8(&body).map_err(|_| Error::invalid("the spec is not UTF-8 text"))?;
                 Box::pin(Applier::new(self).apply(text)).await?
             }
-            "ancho.cluster_status" => {
-                self.without_hidden_sizes(names::added_to(status::with_problems(self).await, &self.node().state()))?
-            }
+            "ancho.cluster_status" => names::added_to(status::with_problems(self).await?, &self.node().state()),
             "ancho.cluster_usage" => self.usage.to_json(),
             "ancho.datasets" => datasets::list(self).await?,
             "ancho.catalogs" => catalogs::list(self).await?,

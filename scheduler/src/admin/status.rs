@@ -5,9 +5,9 @@ use ancho_control::{
     placement::zones,
     raft::RaftNode,
     sessions::hindrance,
-    state::{ClusterState, Table},
+    state::{Access, ClusterState, Table},
 };
-use ancho_core::rpc;
+use ancho_core::{error::Result, rpc};
 use ancho_frontend::service::Readiness;
 use ancho_planner::catalog::system::liveness;
 use ancho_proto::v1::{ProbeRequest, scheduler_client::SchedulerClient};
@@ -23,8 +23,9 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Schedulers, executors and tables as JSON. Without a majority it is what this scheduler knew last, with the reason under
-/// `problem`, and no scheduler is called the leader.
-pub async fn cluster_status(node: &RaftNode) -> Value {
+/// `problem`, and no scheduler is called the leader. It shows the user no more of a table than the system tables do.
+async fn cluster_status(engine: &StatementContext) -> Result<Value> {
+    let node = engine.node();
     let (state, problem) = match node.linearizable_within(MAJORITY_TIMEOUT).await {
         Ok(state) => (state, None),
         Err(error) => {
@@ -32,6 +33,7 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
             (node.state(), Some(known))
         }
     };
+    let (access, state) = (engine.access(&state)?, engine.visible(state)?);
     let confirmed = problem.is_none();
     let members = node.member_urls();
     let probes = members.iter().map(|(id, url)| async move { (*id, url.clone(), probe(url).await) });
@@ -55,7 +57,7 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
         "executors": executors(&state),
         "moves": moves(&state),
         "unserved": unserved(&state),
-        "tables": state.listed().map(|t| table(&state, t)).collect::<Vec<_>>(),
+        "tables": state.listed().map(|t| table(&state, &access, t)).collect::<Vec<_>>(),
     });
     if state.is_copy() {
         answer["restored_copy"] = true.into();
@@ -73,16 +75,17 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
     if let Some(problem) = problem {
         answer["problem"] = problem.into();
     }
-    answer
+    Ok(answer)
 }
 
 /// [`cluster_status`], with the `disk` and `memory` of each node and a `problem` at each executor that is up and that this scheduler avoids.
-pub(super) async fn with_problems(engine: &StatementContext) -> Value {
+pub(super) async fn with_problems(engine: &StatementContext) -> Result<Value> {
     let usage = crate::usage::Sample::take(engine.node(), engine.channels());
     let store_only = crate::store_only::StoreOnly::gather(engine.node(), engine.channels());
-    let (mut status, disks, usage, store_only) =
-        futures::future::join4(cluster_status(engine.node()), engine.disks(), usage, store_only).await;
-    store_only.add_to_status(&mut status);
+    let (status, disks, usage, store_only) =
+        futures::future::join4(cluster_status(engine), engine.disks(), usage, store_only).await;
+    let (mut status, state) = (status?, engine.node().state());
+    store_only.visible_to(&engine.access(&state)?, &state).add_to_status(&mut status);
     usage.add_to_status(&mut status);
     crate::disks::add_to_status(&mut status, &disks);
     let problems = engine.suspects().problems();
@@ -91,7 +94,7 @@ pub(super) async fn with_problems(engine: &StatementContext) -> Value {
             executor["problem"] = problem.as_str().into();
         }
     }
-    status
+    Ok(status)
 }
 
 async fn probe(url: &str) -> Option<ancho_proto::v1::ProbeReply> {
@@ -137,14 +140,17 @@ fn unserved(state: &ClusterState) -> Vec<Value> {
         .collect()
 }
 
-fn table(state: &ClusterState, table: &Table) -> Value {
+fn table(state: &ClusterState, access: &Access, table: &Table) -> Value {
     let unassigned = table.partitions.values().filter(|p| state.serving_owner(p).is_none()).count();
-    json!({
+    let mut entry = json!({
         "name": table.name.to_string(), "partitions": table.partitions.len(), "rows": table.rows(),
         "bytes": table.bytes(), "unassigned": unassigned, "version": table.version,
-        "protection": state.coverage(table, ancho_core::clock::now_ms()),
         "critical_zones": zones::critical(state, table),
-    })
+    });
+    if !state.hides_part(access, &table.name) {
+        entry["protection"] = json!(state.coverage(table, ancho_core::clock::now_ms()));
+    }
+    entry
 }
 
 /// A node is ready when it knows a leader, an executor is up, every partition with rows is served, and no dataset

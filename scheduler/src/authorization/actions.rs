@@ -1,6 +1,4 @@
 //! Who may run which admin action. An action without a rule is for admins.
-use std::collections::BTreeSet;
-
 use ancho_control::state::TableName;
 use ancho_core::{error::Result, identity::Role};
 use ancho_planner::catalog::table_name;
@@ -87,22 +85,6 @@ impl StatementContext {
         let access = self.access(&state)?;
         role.map_or(Ok(()), |role| access.require_role(role, name))?;
         snapshot_table(name, body).map_or(Ok(()), |table| state.check_whole_table(&access, &table, name))
-    }
-
-    /// Takes from the cluster's status the sizes of the tables whose policies restrict the user.
-    pub(crate) fn without_hidden_sizes(&self, mut status: Value) -> Result<Value> {
-        let state = self.node().state();
-        let access = self.access(&state)?;
-        let secured = state.all_row_security().map(|(name, _)| name);
-        let hidden: BTreeSet<_> =
-            secured.filter(|name| state.hides_part(&access, name)).map(ToString::to_string).collect();
-        for table in status["tables"].as_array_mut().into_iter().flatten() {
-            if table["name"].as_str().is_some_and(|name| hidden.contains(name)) {
-                table["rows"] = 0.into();
-                table["bytes"] = 0.into();
-            }
-        }
-        Ok(status)
     }
 }
 

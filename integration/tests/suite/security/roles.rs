@@ -362,7 +362,11 @@ fn actions_neither_size_nor_snapshot_a_table_whose_rows_are_hidden() {
         let wes = server.client()?.with_token(&column(&admin, "CREATE API KEY of_wes FOR wes").await?[0]);
         for (client, count) in [(&admin, 1), (&wes, 0)] {
             let status: serde_json::Value = serde_json::from_slice(&client.action("ancho.cluster_status", "").await?)?;
-            ensure!(status["tables"][0]["rows"] == count, "{status}");
+            let (table, executor) = (&status["tables"][0], &status["executors"][0]);
+            ensure!(table["rows"] == count && table["protection"].is_null() == (count == 0), "{status}");
+            for number in [&table["bytes"], &table["version"], &table["partitions"], &executor["bytes"]] {
+                ensure!((*number == 0) == (count == 0), "{status}");
+            }
         }
         for body in
             [r#"{"table": "t"}"#, r#"{"table": "T", "create": true}"#, r#"{"table": "public.t", "unpin": true}"#]
