@@ -9,6 +9,8 @@ mod input;
 mod json;
 mod records;
 mod schema;
+#[cfg(test)]
+mod tests;
 
 pub(super) use self::{
     defaults::{lacks_columns, with_defaults},
