@@ -37,7 +37,16 @@ pub(super) fn write(schema: &Schema, id: Id, input: &mut Input<'_>, json: &mut S
         return Err("it is too large as JSON");
     }
     match schema.get(id) {
-        Type::Union(branches) => write(schema, branches[input.index(branches.len())?], input, json, depth + 1)?,
+        Type::Union(branches) => {
+            let branch = branches[input.index(branches.len())?];
+            write(schema, branch, input, json, depth + 1)?;
+            // A member, not Avro's wrapper, so that the fields still find their columns. No Avro name has an `@`.
+            if let Some(name) = schema.tag(branches, branch) {
+                json.pop();
+                let comma = if json.ends_with('{') { "" } else { "," };
+                json.extend([comma, r#""@type":"#, name, "}"]);
+            }
+        }
         Type::Record(members) => {
             json.push('{');
             for member in members {

@@ -72,6 +72,8 @@ pub(super) struct Member {
 #[derive(Debug, Clone)]
 pub(crate) struct Schema {
     types: Vec<Type>,
+    /// The full name of each record, as a JSON string.
+    names: HashMap<Id, String>,
     pub(super) root: Id,
 }
 
@@ -84,7 +86,7 @@ impl Schema {
             let json = serde_json::from_str::<Value>(text).map_err(|error| format!("it is not JSON: {error}"))?;
             root = Ok(parser.parse(&json, "")?);
         }
-        Ok(Self { types: parser.types, root: root? })
+        Ok(Self { types: parser.types, names: parser.names, root: root? })
     }
 
     pub(super) fn get(&self, id: Id) -> &Type {
@@ -98,6 +100,13 @@ impl Schema {
 
     pub(super) fn replace(&mut self, id: Id, own: Type) {
         self.types[id] = own;
+    }
+
+    /// The quoted name of a union's branch, if it is a record whose JSON another branch could have written.
+    pub(super) fn tag(&self, branches: &[Id], branch: Id) -> Option<&str> {
+        let mut objects = branches.iter().filter(|id| matches!(self.get(**id), Type::Record(_) | Type::Map(_)));
+        objects.nth(1)?;
+        self.names.get(&branch).map(String::as_str)
     }
 
     /// For a union of one type and perhaps `null`: that type and the index of its branch. Otherwise the type itself.
@@ -115,6 +124,7 @@ impl Schema {
 struct Parser {
     types: Vec<Type>,
     named: HashMap<String, Id>,
+    names: HashMap<Id, String>,
 }
 
 impl Parser {
@@ -191,6 +201,7 @@ impl Parser {
                         id: self.parse(&field["type"], inner)?,
                     });
                 }
+                self.names.insert(id, Value::from(name.as_str()).to_string());
                 Type::Record(members)
             }
         };

@@ -8,7 +8,7 @@ use arrow::{
 };
 use serde_json::{Value, json};
 
-use super::{Schema, read};
+use super::{Schema, read, to_json};
 
 fn record(name: &str, field: &str, own: Value) -> Value {
     json!({"type": "record", "name": name, "fields": [{"name": field, "type": own}]})
@@ -57,4 +57,21 @@ fn json_is_not_rounded_to_a_float_either() {
     let kept = objects::read(&[r#"{"x": 1E10}"#, r#"{"x": -0.0}"#, r#"{"x": 0.3}"#], &fields, EpochUnit::Auto).unwrap();
     assert_eq!(kept.columns[0].as_primitive::<Float32Type>().values().to_vec(), [1e10_f32, 0.0, 0.3]);
     assert!(objects::read(&[r#"{"x": 16777217}"#], &fields, EpochUnit::Auto).is_err());
+}
+
+#[test]
+fn a_record_among_several_keeps_its_name() {
+    let (opened, closed) = (record("bank.Opened", "account", json!("int")), record("Closed", "account", json!("int")));
+    let events = parsed(&json!(["null", opened, closed, {"type": "record", "name": "Ping", "fields": []}]));
+    assert_eq!(to_json(&events, &[0]).unwrap(), "null");
+    assert_eq!(to_json(&events, &[2, 10]).unwrap(), r#"{"account":5,"@type":"bank.Opened"}"#);
+    assert_eq!(to_json(&events, &[4, 10]).unwrap(), r#"{"account":5,"@type":"Closed"}"#);
+    assert_eq!(to_json(&events, &[6]).unwrap(), r#"{"@type":"Ping"}"#);
+    assert_eq!(to_json(&parsed(&json!(["null", "int", closed])), &[4, 10]).unwrap(), r#"{"account":5}"#);
+    let inner = parsed(&record("R", "x", json!([closed, {"type": "map", "values": "int"}])));
+    assert_eq!(to_json(&inner, &[0, 10]).unwrap(), r#"{"x":{"account":5,"@type":"Closed"}}"#);
+
+    let found = read(&events, &[&[4_u8, 10][..]], &column("account", DataType::Int64), EpochUnit::Auto).unwrap();
+    assert_eq!(array_value_to_string(&found.columns[0], 0).unwrap(), "5");
+    assert_eq!(array_value_to_string(&found.rest, 0).unwrap(), r#"{"@type":"Closed"}"#);
 }
