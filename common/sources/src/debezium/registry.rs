@@ -2,7 +2,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use ancho_core::{
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     source::remote::{Remote, schema_registry},
 };
 use bytes::Bytes;
@@ -59,10 +59,8 @@ impl Registry {
 }
 
 async fn fetch(api: &Api, id: u32) -> Result<AvroSchema> {
-    let found = Registered::fetch(api, format!("/schemas/ids/{id}")).await.map_err(|error| match error.kind {
-        ErrorKind::NotFound => Error::invalid(error.message),
-        _ => error,
-    })?;
+    let found = Registered::fetch(api, format!("/schemas/ids/{id}")).await?;
+    let found = found.ok_or_else(|| Error::invalid("there is no such schema"))?;
     if found.format() != "AVRO" || found.references.is_some_and(|all| !all.is_empty()) {
         return Err(Error::invalid("only Avro schemas without references to others are supported"));
     }

@@ -18,6 +18,7 @@ use arrow::{
 use bytes::Bytes;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+use reqwest::StatusCode;
 use url::Url;
 
 use super::{
@@ -68,9 +69,7 @@ impl Api {
     /// The rows for one of [`requests`](Self::requests), with all columns, from all pages of the response.
     pub fn fetch(&self, request: Request, batch_rows: usize) -> BoxFuture<'static, Result<Vec<RecordBatch>>> {
         let api = self.clone();
-        Box::pin(async move {
-            api.pages(&request, batch_rows).await.map_err(|error| source_error(error.context(&api.name(&request))))
-        })
+        Box::pin(async move { api.pages(&request, batch_rows).await.map_err(|error| api.failed(&request, error)) })
     }
 
     async fn pages(&self, request: &Request, batch_rows: usize) -> Result<Vec<RecordBatch>> {
@@ -119,17 +118,31 @@ impl Api {
         }
     }
 
-    /// The body at a path below the URL. `advice` follows the status if the server refuses the credentials.
-    pub(crate) async fn get(&self, path: String, advice: &'static str) -> Result<Bytes> {
-        let (mut client, request) = (Client::new(&self.0)?, Request { path, ..Request::default() });
+    /// The status and the body of a success, or of an error that `passes` lists. `advice` follows the status if the
+    /// server refuses the credentials.
+    pub(crate) async fn get(
+        &self,
+        request: &Request,
+        advice: &'static str,
+        passes: &'static [u16],
+    ) -> Result<(StatusCode, Bytes)> {
+        let mut client = Client::new(&self.0)?;
         client.advice = advice;
+        client.passes = passes;
         let response = self.send(&client, &request.url(&client.base)?, "").await;
-        response.map_err(|error| source_error(error.context(&self.name(&request))))?.body.into_bytes()
+        let response = response.map_err(|error| self.failed(request, error))?;
+        Ok((response.status, response.body.into_bytes()?))
+    }
+
+    /// The error of a request, with its URL.
+    pub(crate) fn failed(&self, request: &Request, error: Error) -> Error {
+        source_error(error.context(&self.name(request)))
     }
 
     pub(super) async fn probe(&self) -> Result<()> {
         let Some(path) = &self.0.health_probe else { return Ok(()) };
-        self.get(path.clone(), CHECK_CREDENTIALS).await.map(drop).map_err(|error| error.context("health_probe"))
+        let request = Request { path: path.clone(), ..Request::default() };
+        self.get(&request, CHECK_CREDENTIALS, &[]).await.map(drop).map_err(|error| error.context("health_probe"))
     }
 
     /// The rows in the order of the requests.

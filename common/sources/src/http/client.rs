@@ -41,6 +41,8 @@ pub(super) struct Client {
     retries: Retries,
     /// Follows the status if the server refuses the credentials.
     pub(super) advice: &'static str,
+    /// The statuses of errors whose responses are returned, since their bodies tell what they mean.
+    pub(super) passes: &'static [u16],
 }
 
 /// One request.
@@ -84,7 +86,7 @@ impl Client {
             credentials.insert(AUTHORIZATION, value);
         }
         let (timeout, retries) = (options.timeout, options.retries);
-        Ok(Self { http: pool(options)?, base, credentials, timeout, retries, advice: CHECK_CREDENTIALS })
+        Ok(Self { http: pool(options)?, base, credentials, timeout, retries, advice: CHECK_CREDENTIALS, passes: &[] })
     }
 
     /// The whole response. Errors quote neither the URL nor the body, which may have credentials.
@@ -119,6 +121,7 @@ impl Client {
                 return Ok(Response { status, headers, body: Body::Memory(bytes::Bytes::new()), url, is_trusted });
             }
             (_, 200 | 201 | 203..=299) => {}
+            (_, code) if self.passes.contains(&code) => {}
             _ => return Err(Failure::new(refusal(status, self.advice), &headers)),
         }
         let body = body::receive(response, call.limits, deadline, self.timeout).await?;

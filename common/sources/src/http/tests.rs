@@ -113,7 +113,7 @@ async fn the_caller_chooses_the_advice_about_refused_credentials() {
             socket.write_all(b"HTTP/1.1 401 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await.unwrap();
         }
     });
-    let plain = Api::of(&remote(&url, &[])).unwrap().get("/a".to_owned(), "").await.unwrap_err();
+    let plain = Api::of(&remote(&url, &[])).unwrap().get(&Request::default(), "", &[]).await.unwrap_err();
     assert!(plain.kind == ErrorKind::Invalid && plain.message.ends_with("answers 401 Unauthorized"), "{plain}");
     let advised = fetch(&url, &[]).await.unwrap_err();
     assert!(advised.message.contains("401 Unauthorized; check `http_username`"), "{advised}");

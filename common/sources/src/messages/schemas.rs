@@ -1,4 +1,9 @@
 //! The schemas that messages name by their ID: fetched from the registry, and cached for the process.
+#[cfg(test)]
+mod mock;
+#[cfg(test)]
+mod tests;
+
 use std::{
     collections::HashMap,
     sync::{Arc, LazyLock},
@@ -28,6 +33,7 @@ const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove
 /// The registry's URL and an ID. With a topic, it stands for the schema that messages with that ID are read with.
 type Key = (String, u32, Option<String>);
 
+/// Each entry has the time until which it is used without asking.
 static CACHE: LazyLock<Mutex<HashMap<Key, (Instant, Encoding)>>> = LazyLock::new(Mutex::default);
 
 /// How the data of a message is written.
@@ -52,11 +58,8 @@ impl Registry {
     }
 
     pub(super) async fn by_id(&self, id: u32) -> Result<Found> {
-        match self.cached(id, None, self.fetch(format!("/schemas/ids/{id}")).boxed()).await {
-            Ok(found) => Ok(found.map_err(|cause| format!("schema {id} of the registry: {cause}"))),
-            Err(error) if error.kind == ErrorKind::NotFound => Ok(Err(format!("the registry has no schema {id}"))),
-            Err(error) => Err(error.context(&format!("schema {id} of the registry"))),
-        }
+        let found = self.cached(id, None, self.fetch(id).boxed()).await;
+        found.map_err(|error| error.context(&format!("schema {id} of the registry")))
     }
 
     /// As [`latest`](Self::latest), but cached. Each `writer` has its own entry, which thus is never older than it.
@@ -71,7 +74,7 @@ impl Registry {
     async fn cached(&self, id: u32, topic: Option<&str>, fetch: BoxFuture<'_, Result<Found>>) -> Result<Found> {
         let key = (self.url.clone(), id, topic.map(str::to_owned));
         let cached = CACHE.lock().get(&key).cloned();
-        if let Some((_, encoding)) = cached.as_ref().filter(|(since, _)| since.elapsed() < CACHE_TIME) {
+        if let Some((_, encoding)) = cached.as_ref().filter(|(until, _)| Instant::now() < *until) {
             return Ok(Ok(encoding.clone()));
         }
         let encoding = match (fetch.await, cached) {
@@ -84,21 +87,32 @@ impl Registry {
         if cache.len() >= CACHED_SCHEMAS {
             cache.clear();
         }
-        cache.insert(key, (Instant::now(), encoding.clone()));
+        cache.insert(key, (Instant::now() + CACHE_TIME, encoding.clone()));
         Ok(Ok(encoding))
     }
 
     /// The newest Avro schema for the values of a topic.
     pub(super) async fn latest(&self, topic: &str) -> Result<Option<Arc<Schema>>> {
-        match Box::pin(self.fetch(format!("/subjects/{topic}-value/versions/latest"))).await {
-            Ok(Ok(Encoding::Avro(schema))) => Ok(Some(schema)),
-            Err(error) if error.kind != ErrorKind::NotFound => Err(error.context("the schema registry")),
-            _ => Ok(None),
-        }
+        let found = async {
+            match Registered::fetch(&self.api, format!("/subjects/{topic}-value/versions/latest")).await? {
+                Some(own) => self.encoding(own).await.map(Result::ok),
+                None => Ok(None),
+            }
+        };
+        Ok(match found.boxed().await.map_err(|error| error.context("the schema registry"))? {
+            Some(Encoding::Avro(schema)) => Some(schema),
+            _ => None,
+        })
     }
 
-    async fn fetch(&self, path: String) -> Result<Found> {
-        let own = Registered::fetch(&self.api, path).await?;
+    async fn fetch(&self, id: u32) -> Result<Found> {
+        let Some(own) = Registered::fetch(&self.api, format!("/schemas/ids/{id}")).await? else {
+            return Ok(Err(format!("the registry has no schema {id}")));
+        };
+        Ok(self.encoding(own).await?.map_err(|cause| format!("schema {id} of the registry: {cause}")))
+    }
+
+    async fn encoding(&self, own: Registered) -> Result<Found> {
         match own.format() {
             "AVRO" => {}
             "JSON" => return Ok(Ok(Encoding::Json)),
@@ -124,9 +138,7 @@ impl Registry {
 
     async fn referenced(&self, Reference { subject, version }: &Reference) -> Result<Registered> {
         let path = format!("/subjects/{}/versions/{version}", utf8_percent_encode(subject, UNRESERVED));
-        Registered::fetch(&self.api, path).await.map_err(|error| match error.kind {
-            ErrorKind::NotFound => Error::invalid(error.message),
-            _ => error,
-        })
+        let found = Registered::fetch(&self.api, path).await?;
+        found.ok_or_else(|| Error::invalid(format!("it refers to version {version} of {subject}, which is missing")))
     }
 }

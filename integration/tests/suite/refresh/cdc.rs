@@ -128,7 +128,7 @@ async fn no_apply_discards_rows(client: &Client) -> Result<()> {
 }
 
 async fn types_and_avro(client: &Client, sender: &Sender) -> Result<()> {
-    let registry = Server::start().await?;
+    let registry = Server::start_registry().await?;
     avro::register(&registry);
     let more = "{name: amount, type: 'DECIMAL(20, 2)'}, {name: day, type: DATE}, {name: seen, type: 'TIMESTAMP(3)'}, \
                 {name: micros, type: 'TIMESTAMP(6)'}, {name: nanos, type: TIMESTAMP}, {name: ok, type: BOOLEAN}";

@@ -37,6 +37,8 @@ pub enum Reply {
     /// With ranges and this tag. `If-Match` is ignored.
     Tagged(Bytes, &'static str),
     Status(u16),
+    /// A schema registry's 404, with this error code.
+    Missing(u32),
     Redirect(String),
     /// With the link to the next one.
     Page(&'static str, String),
@@ -55,6 +57,7 @@ pub fn plain(content: impl Into<Bytes>) -> Reply {
 struct Site {
     /// By path. Each request takes one, and the last one stays.
     replies: HashMap<String, Vec<Reply>>,
+    is_registry: bool,
     log: Vec<(Uri, HeaderMap)>,
     pausing: usize,
     most_pausing: usize,
@@ -70,6 +73,13 @@ impl Server {
     pub async fn start() -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         Ok(Self::serve(format!("http://{}", listener.local_addr()?), listener))
+    }
+
+    /// It answers for a path without replies as Confluent's schema registry does.
+    pub async fn start_registry() -> anyhow::Result<Self> {
+        let server = Self::start().await?;
+        server.site.lock().unwrap().is_registry = true;
+        Ok(server)
     }
 
     /// Its authority's certificate is `ca.crt` in `dir`.
@@ -131,9 +141,11 @@ async fn answer(State(site): State<Arc<Mutex<Site>>>, uri: Uri, headers: HeaderM
     let reply = {
         let mut site = site.lock().unwrap();
         site.log.push((uri.clone(), headers.clone()));
+        let is_registry = site.is_registry;
         match site.replies.get_mut(uri.path()) {
             Some(replies) if replies.len() > 1 => replies.remove(0),
             Some(replies) => replies[0].clone(),
+            None if is_registry => Reply::Missing(if uri.path().starts_with("/subjects/") { 40401 } else { 40403 }),
             None => Reply::Status(404),
         }
     };
@@ -151,6 +163,7 @@ async fn answer(State(site): State<Arc<Mutex<Site>>>, uri: Uri, headers: HeaderM
             response.status(206).header("etag", tag).body(Body::from(content.slice(first..=last)))
         }
         (Reply::Status(status), _) => response.status(status).body(Body::empty()),
+        (Reply::Missing(code), _) => response.status(404).body(Body::from(format!(r#"{{"error_code":{code}}}"#))),
         (Reply::Redirect(to), _) => response.status(307).header("location", to).body(Body::empty()),
         (Reply::Page(content, next), _) => {
             response.header("link", format!("<{next}>; rel=\"next\"")).body(Body::from(content))

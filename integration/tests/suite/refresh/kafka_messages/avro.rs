@@ -90,7 +90,7 @@ async fn each_type_has_its_column(client: &Client, kafka: &mut Kafka) -> Result<
 }
 
 async fn schemas_evolve(client: &Client, kafka: &mut Kafka) -> Result<()> {
-    let registry = Server::start().await?;
+    let registry = Server::start_registry().await?;
     let place = record("Place", &[("city", json!("string"))]);
     let first =
         record("E", &[("id", json!("int")), ("old", json!("string")), ("gone", json!("int")), ("place", place)]);
@@ -135,7 +135,7 @@ async fn schemas_evolve(client: &Client, kafka: &mut Kafka) -> Result<()> {
 }
 
 async fn older_messages_get_defaults(client: &Client, kafka: &mut Kafka) -> Result<()> {
-    let registry = Server::start().await?;
+    let registry = Server::start_registry().await?;
     let item = |fields: &[(&str, Value)]| json!({"type": "array", "items": record("Item", fields)});
     let first = record("E", &[("sent", json!("long")), ("items", item(&[("n", json!("int"))]))]);
     let mut second = record(

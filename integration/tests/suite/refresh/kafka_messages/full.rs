@@ -48,7 +48,7 @@ async fn catches_up(client: &Client, kafka: &mut Kafka) -> Result<()> {
 fn each_message_appears_once_while_the_broker_and_every_node_are_killed() {
     run(async {
         let _turn = turns::shared().await?;
-        let (listeners, registry) = (Listeners::new()?, Server::start().await?);
+        let (listeners, registry) = (Listeners::new()?, Server::start_registry().await?);
         let first = record("N", &[("id", json!("int")), ("kind", json!("string")), ("twice", json!("int"))]);
         let second =
             record("N", &[("twice", json!(["null", "long"])), ("kind", json!("string")), ("id", json!("long"))]);

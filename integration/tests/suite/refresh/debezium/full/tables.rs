@@ -181,7 +181,8 @@ fn avro_schemaless_json_and_documents_are_followed() {
     run(async {
         let _turn = turns::shared().await?;
         let (cluster, mut kafka) = (ClusterBuilder::default().executors(1).start().await?, Kafka::start(None).await?);
-        let (client, broker, registry) = (cluster.client()?, kafka.address().to_owned(), Server::start().await?);
+        let (client, broker, registry) =
+            (cluster.client()?, kafka.address().to_owned(), Server::start_registry().await?);
         avro::register(&registry);
         for topic in ["framed", "plain", "documents"] {
             kafka.create(topic, 1).await?;
