@@ -4,24 +4,47 @@ use ancho_core::{
     error::{Error, Result},
     source::remote::http::Request,
 };
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 
 use crate::http::Api;
+
+/// The colons of a context stay, since the registry looks for them.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b':');
+
+/// The key or the value of a message.
+#[derive(Clone, Copy)]
+pub(crate) enum Part {
+    Key,
+    Value,
+}
+
+impl Part {
+    /// By Confluent's default naming strategy.
+    pub(crate) fn subject(self, topic: &str) -> String {
+        match self {
+            Self::Key => format!("{topic}-key"),
+            Self::Value => format!("{topic}-value"),
+        }
+    }
+}
 
 /// A schema as the registry returns it.
 #[derive(Deserialize)]
 pub(crate) struct Registered {
     pub(crate) schema: String,
+    /// With its context. Not every answer has it.
+    pub(crate) subject: Option<String>,
     #[serde(rename = "schemaType")]
     format: Option<String>,
     /// The schemas that define the types which it names.
-    pub(crate) references: Option<Vec<Reference>>,
+    references: Option<Vec<Reference>>,
 }
 
 #[derive(Deserialize, Clone, PartialEq, Eq)]
 pub(crate) struct Reference {
-    pub(crate) subject: String,
-    pub(crate) version: i64,
+    subject: String,
+    version: i64,
 }
 
 /// The body of the registry's own errors.
@@ -31,9 +54,31 @@ struct Refusal {
 }
 
 impl Registered {
+    /// An ID is unique only within a context, which the registry finds by the subject.
+    pub(crate) async fn by_id(api: &Api, id: u32, subject: Option<&str>) -> Result<Option<Self>> {
+        let path = format!("/schemas/ids/{id}");
+        if let Some(subject) = subject {
+            let query = format!("subject={}", utf8_percent_encode(subject, ESCAPED));
+            if let Some(found) = Self::fetch(api, path.clone(), query).await? {
+                return Ok(Some(found));
+            }
+        }
+        // Subjects may be named by record, and not every registry then goes on to the default context by itself.
+        Self::fetch(api, path, String::new()).await
+    }
+
+    pub(crate) async fn latest(api: &Api, subject: &str) -> Result<Option<Self>> {
+        Self::fetch(api, version_path(subject, "latest"), String::new()).await
+    }
+
+    pub(crate) async fn referenced(api: &Api, Reference { subject, version }: &Reference) -> Result<Self> {
+        let found = Self::fetch(api, version_path(subject, &version.to_string()), String::new()).await?;
+        found.ok_or_else(|| Error::invalid(format!("it refers to version {version} of {subject}, which is missing")))
+    }
+
     /// `None` only if the registry itself says that it has nothing at the path. A proxy answers 404 during an outage.
-    pub(crate) async fn fetch(api: &Api, path: String) -> Result<Option<Self>> {
-        let request = Request { path, ..Request::default() };
+    async fn fetch(api: &Api, path: String, query: String) -> Result<Option<Self>> {
+        let request = Request { path, query, ..Request::default() };
         // The usual advice names the parameters of HTTP sources.
         let (status, body) = api.get(&request, "", &[404, 410]).await?;
         if status.is_success()
@@ -56,6 +101,29 @@ impl Registered {
     pub(crate) fn format(&self) -> &str {
         self.format.as_deref().unwrap_or("AVRO")
     }
+
+    /// What its subject begins with: `:.NAME:`, or nothing for the default context.
+    pub(crate) fn context(&self) -> &str {
+        let subject = self.subject.as_deref().unwrap_or_default();
+        subject.strip_prefix(":.").and_then(|rest| rest.find(':')).map_or("", |end| &subject[..end + 3])
+    }
+
+    /// Takes one of its references. One that names no context is in that of this schema.
+    pub(crate) fn pop_reference(&mut self) -> Option<Reference> {
+        let mut reference = self.references.as_mut()?.pop()?;
+        if !reference.subject.starts_with(":.") {
+            reference.subject.insert_str(0, self.context());
+        }
+        Some(reference)
+    }
+
+    pub(crate) fn has_references(&self) -> bool {
+        self.references.as_ref().is_some_and(|all| !all.is_empty())
+    }
+}
+
+fn version_path(subject: &str, version: &str) -> String {
+    format!("/subjects/{}/versions/{version}", utf8_percent_encode(subject, ESCAPED))
 }
 
 /// The ID and the data.

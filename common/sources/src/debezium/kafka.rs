@@ -11,7 +11,10 @@ use super::{
     message::{Message, Record},
     registry::Registry,
 };
-use crate::kafka::{self, Client};
+use crate::{
+    kafka::{self, Client},
+    schema_registry::Part,
+};
 
 /// Small, since batches that repeat a schema grow many times over when they are decompressed.
 const FETCH_BYTES: i32 = 256 << 10;
@@ -68,8 +71,9 @@ impl Partition {
         let at = |error: Error| self.at(offset, error);
         let changes_key =
             record.headers.iter().any(|(name, _)| name == "__debezium.newkey" || name == "__debezium.oldkey");
-        let key = registry.as_json(record.key.filter(|_| content == Content::Changes)).await.map_err(at)?;
-        let value = registry.as_json(record.value).await.map_err(at)?;
+        let key = record.key.filter(|_| content == Content::Changes);
+        let key = registry.as_json(key, &record.topic, Part::Key).await.map_err(at)?;
+        let value = registry.as_json(record.value, &record.topic, Part::Value).await.map_err(at)?;
         let record = Record { time_ms: record.timestamp, key, value, changes_key };
         match content {
             Content::Changes => Message::of_table(record).map_err(at),

@@ -71,7 +71,7 @@ impl Decoder for Events {
             _ if !push.is_avro => push.body.clone(),
             (Some(schema), _) => AvroSchema::parse(schema)?.to_json(&push.body)?,
             (None, Some(schema)) => schema.to_json(&push.body)?,
-            (None, None) => self.registry.decode(&push.body).await?,
+            (None, None) => self.registry.decode(&push.body, None).await?,
         };
         let stored = position.and_then(|position| serde_json::from_str(&position.token).ok());
         self.decode_json(push, &json, stored.unwrap_or_default())

@@ -17,6 +17,7 @@ use super::{
     formats::{Formats, Sorted},
     schemas::Encoding,
 };
+use crate::schema_registry::Part;
 
 /// The most that a sample should have.
 pub(crate) const SAMPLE_MESSAGES: usize = 10_000;
@@ -56,7 +57,7 @@ pub(crate) fn are_declared(remote: &Remote, reserved: &[&str]) -> bool {
 /// No message of the sample can be decoded, or the registry does not answer.
 pub(crate) async fn columns(remote: &Remote, sample: &[&[u8]], reserved: &[&str]) -> Result<Option<Vec<Field>>> {
     let options = MessageOptions::resolve(remote)?;
-    let formats = Formats::new(remote, &options)?;
+    let formats = Formats::new(remote, &options, Part::Value)?;
     let mut fields = if are_declared(remote, reserved) {
         mapping::declared_fields(remote)
     } else {
@@ -80,7 +81,7 @@ pub(crate) async fn columns(remote: &Remote, sample: &[&[u8]], reserved: &[&str]
 
 async fn inferred(remote: &Remote, formats: &Formats, sample: &[&[u8]]) -> Result<Option<Vec<Field>>> {
     let schema = match (&formats.given, &formats.registry) {
-        (None, Some(registry)) if sample.is_empty() => registry.latest(remote.target()).await?,
+        (None, Some(registry)) if sample.is_empty() => registry.latest("").await?,
         (given, _) => given.clone(),
     };
     let mut fields = Vec::new();

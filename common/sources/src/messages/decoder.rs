@@ -27,6 +27,7 @@ use super::{
     formats::{Formats, Group, Sorted},
     schemas::Encoding,
 };
+use crate::schema_registry::Part;
 
 /// Into how many parts messages are cut after a failure.
 const PARTS: usize = 16;
@@ -87,14 +88,14 @@ impl Decoder {
             OnBad::Keep if columns.find(ERROR).is_none() || !takes_nulls(&columns) => OnBad::Stop,
             stated => stated,
         };
-        let formats = Formats::new(remote, &options)?.with_defaults_for(fields.clone());
+        let formats = Formats::new(remote, &options, Part::Value)?.with_defaults_for(fields.clone());
         let opens_envelopes = !take_envelopes(fields.iter().map(|field| field.name()));
         Ok(Self { formats, columns, fields, on_bad, epochs: options.epochs, reads_keys: false, opens_envelopes })
     }
 
     /// A decoder of the keys of messages. The key for one column may also be its plain value.
     pub(crate) fn of_keys(remote: &Remote, columns: Fields) -> Result<Self> {
-        let formats = Formats::new(remote, &MessageOptions::default())?;
+        let formats = Formats::new(remote, &MessageOptions::default(), Part::Key)?;
         let MessageOptions { on_bad, epochs, .. } = MessageOptions::resolve(remote)?;
         let on_bad = if on_bad == OnBad::Skip { OnBad::Skip } else { OnBad::Stop };
         Ok(Self { formats, fields: columns.clone(), columns, on_bad, epochs, reads_keys: true, opens_envelopes: true })

@@ -13,9 +13,9 @@ use arrow::datatypes::Fields;
 
 use super::{
     avro::{self, Schema},
-    schemas::{Encoding, Found, Registry},
+    schemas::{Encoding, Found, Known, Registry},
 };
-use crate::schema_registry::unframed;
+use crate::schema_registry::{Part, unframed};
 
 const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
@@ -42,21 +42,19 @@ pub(super) struct Formats {
     pub(super) given: Option<Arc<Schema>>,
     pub(super) registry: Option<Registry>,
     url_key: String,
-    topic: String,
     /// Those that get the defaults of Avro fields.
     columns: Fields,
 }
 
 impl Formats {
-    pub(super) fn new(remote: &Remote, options: &MessageOptions) -> Result<Self> {
+    pub(super) fn new(remote: &Remote, options: &MessageOptions, part: Part) -> Result<Self> {
         let given = options.avro_schema.as_ref().map(|text| Schema::parse(std::slice::from_ref(text))).transpose();
         let given = given.map_err(|cause| Error::invalid(format!("`{AVRO_SCHEMA}` is no Avro schema: {cause}")))?;
         Ok(Self {
             format: options.format,
             given: given.map(Arc::new),
-            registry: Registry::of(remote)?,
+            registry: Registry::of(remote, part)?,
             url_key: schema_registry::key(remote.kind, "url"),
-            topic: remote.target().to_owned(),
             columns: Fields::empty(),
         })
     }
@@ -112,13 +110,15 @@ impl Formats {
         let found = match (id, &self.registry) {
             (None, _) => Ok(self.given.clone().map_or(Encoding::Json, Encoding::Avro)),
             (Some(id), Some(registry)) => match registry.by_id(id).await? {
-                Ok(Encoding::Avro(writer)) if avro::lacks_columns(&writer, &self.columns) => {
-                    Ok(Encoding::Avro(match registry.reader(&self.topic, id).await? {
+                Ok(Known { encoding: Encoding::Avro(writer), context })
+                    if avro::lacks_columns(&writer, &self.columns) =>
+                {
+                    Ok(Encoding::Avro(match registry.reader(id, &context).await? {
                         Some(reader) => Arc::new(avro::with_defaults(&writer, &reader, &self.columns)),
                         None => writer,
                     }))
                 }
-                found => found,
+                found => found.map(|known| known.encoding),
             },
             (Some(id), None) => {
                 Err(format!("it seems to name schema {id} of a registry, which needs `{}`", self.url_key))

@@ -11,30 +11,35 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Error, ErrorKind, Result},
+    error::{ErrorKind, Result},
     source::remote::{Remote, schema_registry},
 };
-use futures::{FutureExt, TryFutureExt, future::BoxFuture};
+use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::avro::Schema;
 use crate::{
     http::Api,
-    schema_registry::{Reference, Registered},
+    schema_registry::{Part, Reference, Registered},
 };
 
 const CACHED_SCHEMAS: usize = 1024;
 /// An ID keeps its schema, but another registry may take over the URL.
 const CACHE_TIME: Duration = Duration::from_secs(60);
 const MAX_REFERENCES: usize = 100;
-const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
-/// The registry's URL and an ID. With a topic, it stands for the schema that messages with that ID are read with.
-type Key = (String, u32, Option<String>);
+/// The registry's URL, a subject, and the ID that messages name.
+type Key = (String, String, u32, Role);
 
 /// Each entry has the time until which it is used without asking.
-static CACHE: LazyLock<Mutex<HashMap<Key, (Instant, Encoding)>>> = LazyLock::new(Mutex::default);
+static CACHE: LazyLock<Mutex<HashMap<Key, (Instant, Known)>>> = LazyLock::new(Mutex::default);
+
+/// The schema that messages were written with, or the one that gives them defaults.
+#[derive(PartialEq, Eq, Hash)]
+enum Role {
+    Writer,
+    Reader,
+}
 
 /// How the data of a message is written.
 #[derive(Clone)]
@@ -43,58 +48,71 @@ pub(super) enum Encoding {
     Avro(Arc<Schema>),
 }
 
-/// The encoding of a schema's messages, or why they are bad.
-pub(super) type Found = Result<Encoding, String>;
+/// A schema's encoding, or why its messages are bad.
+pub(super) type Found<T = Encoding> = Result<T, String>;
 
+/// A schema of the registry.
+#[derive(Clone)]
+pub(super) struct Known {
+    pub(super) encoding: Encoding,
+    /// See [`Registered::context`].
+    pub(super) context: String,
+}
+
+/// The schemas for the keys or the values of one topic.
 pub(super) struct Registry {
     api: Api,
     url: String,
+    subject: String,
 }
 
 impl Registry {
-    pub(super) fn of(remote: &Remote) -> Result<Option<Self>> {
+    pub(super) fn of(remote: &Remote, part: Part) -> Result<Option<Self>> {
         let Some(api) = schema_registry::api(remote)? else { return Ok(None) };
-        Ok(Some(Self { api: Api::of(&api)?, url: api.from }))
+        Ok(Some(Self { api: Api::of(&api)?, url: api.from, subject: part.subject(remote.target()) }))
     }
 
-    pub(super) async fn by_id(&self, id: u32) -> Result<Found> {
-        let found = self.cached(id, None, self.fetch(id).boxed()).await;
+    pub(super) async fn by_id(&self, id: u32) -> Result<Found<Known>> {
+        let found = self.cached(id, Role::Writer, self.fetch(id).boxed()).await;
         found.map_err(|error| error.context(&format!("schema {id} of the registry")))
     }
 
     /// As [`latest`](Self::latest), but cached. Each `writer` has its own entry, which thus is never older than it.
-    pub(super) async fn reader(&self, topic: &str, writer: u32) -> Result<Option<Arc<Schema>>> {
-        let latest = self.latest(topic).map_ok(|found| Ok(found.map_or(Encoding::Json, Encoding::Avro)));
-        Ok(match self.cached(writer, Some(topic), latest.boxed()).await? {
-            Ok(Encoding::Avro(schema)) => Some(schema),
+    pub(super) async fn reader(&self, writer: u32, context: &str) -> Result<Option<Arc<Schema>>> {
+        let latest = self.latest(context).map(|found| -> Result<Found<Known>> {
+            Ok(Ok(Known { encoding: found?.map_or(Encoding::Json, Encoding::Avro), context: context.to_owned() }))
+        });
+        Ok(match self.cached(writer, Role::Reader, latest.boxed()).await? {
+            Ok(Known { encoding: Encoding::Avro(schema), .. }) => Some(schema),
             _ => None,
         })
     }
 
-    async fn cached(&self, id: u32, topic: Option<&str>, fetch: BoxFuture<'_, Result<Found>>) -> Result<Found> {
-        let key = (self.url.clone(), id, topic.map(str::to_owned));
+    async fn cached(&self, id: u32, role: Role, fetch: BoxFuture<'_, Result<Found<Known>>>) -> Result<Found<Known>> {
+        let key = (self.url.clone(), self.subject.clone(), id, role);
         let cached = CACHE.lock().get(&key).cloned();
-        if let Some((_, encoding)) = cached.as_ref().filter(|(until, _)| Instant::now() < *until) {
-            return Ok(Ok(encoding.clone()));
+        if let Some((_, known)) = cached.as_ref().filter(|(until, _)| Instant::now() < *until) {
+            return Ok(Ok(known.clone()));
         }
-        let encoding = match (fetch.await, cached) {
-            (Ok(Ok(encoding)), _) => encoding,
+        let known = match (fetch.await, cached) {
+            (Ok(Ok(known)), _) => known,
             // An outage of the registry holds up only messages with new schemas.
-            (Err(error), Some((_, encoding))) if error.kind == ErrorKind::Unavailable => encoding,
+            (Err(error), Some((_, known))) if error.kind == ErrorKind::Unavailable => known,
             (failure, _) => return failure,
         };
         let mut cache = CACHE.lock();
         if cache.len() >= CACHED_SCHEMAS {
             cache.clear();
         }
-        cache.insert(key, (Instant::now() + CACHE_TIME, encoding.clone()));
-        Ok(Ok(encoding))
+        cache.insert(key, (Instant::now() + CACHE_TIME, known.clone()));
+        Ok(Ok(known))
     }
 
-    /// The newest Avro schema for the values of a topic.
-    pub(super) async fn latest(&self, topic: &str) -> Result<Option<Arc<Schema>>> {
+    /// The subject's newest schema, if it is Avro. Without a context, the registry searches them all.
+    pub(super) async fn latest(&self, context: &str) -> Result<Option<Arc<Schema>>> {
+        let subject = format!("{context}{}", self.subject);
         let found = async {
-            match Registered::fetch(&self.api, format!("/subjects/{topic}-value/versions/latest")).await? {
+            match Registered::latest(&self.api, &subject).await? {
                 Some(own) => self.encoding(own).await.map(Result::ok),
                 None => Ok(None),
             }
@@ -105,11 +123,19 @@ impl Registry {
         })
     }
 
-    async fn fetch(&self, id: u32) -> Result<Found> {
-        let Some(own) = Registered::fetch(&self.api, format!("/schemas/ids/{id}")).await? else {
+    async fn fetch(&self, id: u32) -> Result<Found<Known>> {
+        let Some(mut own) = Registered::by_id(&self.api, id, Some(self.subject.as_str())).await? else {
             return Ok(Err(format!("the registry has no schema {id}")));
         };
-        Ok(self.encoding(own).await?.map_err(|cause| format!("schema {id} of the registry: {cause}")))
+        // The references need a context, and that of the topic stands in for one that the answer lacks.
+        if own.subject.is_none() && own.has_references() {
+            own.subject = Registered::latest(&self.api, &self.subject).await?.and_then(|latest| latest.subject);
+        }
+        let context = own.context().to_owned();
+        Ok(match self.encoding(own).await? {
+            Ok(encoding) => Ok(Known { encoding, context }),
+            Err(cause) => Err(format!("schema {id} of the registry: {cause}")),
+        })
     }
 
     async fn encoding(&self, own: Registered) -> Result<Found> {
@@ -121,24 +147,18 @@ impl Registry {
         // Depth first, so that each type is defined before it is used.
         let (mut open, mut texts, mut seen) = (vec![own], Vec::new(), Vec::<Reference>::new());
         while let Some(last) = open.last_mut() {
-            match last.references.as_mut().and_then(Vec::pop) {
+            match last.pop_reference() {
                 None => texts.extend(open.pop().map(|done| done.schema)),
                 Some(reference) if seen.contains(&reference) => {}
                 Some(_) if seen.len() == MAX_REFERENCES => {
                     return Ok(Err(format!("it refers to more than {MAX_REFERENCES} other schemas")));
                 }
                 Some(reference) => {
-                    open.push(self.referenced(&reference).await?);
+                    open.push(Registered::referenced(&self.api, &reference).await?);
                     seen.push(reference);
                 }
             }
         }
         Ok(Schema::parse(&texts).map(|schema| Encoding::Avro(Arc::new(schema))))
-    }
-
-    async fn referenced(&self, Reference { subject, version }: &Reference) -> Result<Registered> {
-        let path = format!("/subjects/{}/versions/{version}", utf8_percent_encode(subject, UNRESERVED));
-        let found = Registered::fetch(&self.api, path).await?;
-        found.ok_or_else(|| Error::invalid(format!("it refers to version {version} of {subject}, which is missing")))
     }
 }

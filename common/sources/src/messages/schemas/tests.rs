@@ -84,3 +84,40 @@ async fn only_the_registry_can_say_that_a_schema_is_missing() {
     assert_eq!(row(&values, &unknown).await.unwrap(), "5|1");
     assert_eq!(row(&values, &[0, 0, 0, 0, 9]).await.unwrap(), "the registry has no schema 9");
 }
+
+#[tokio::test]
+async fn an_id_is_that_of_the_subjects_context() {
+    let registry = Mock::start().await;
+    let mut newer = record("Payment", &["cents", "fee", "tip"]);
+    newer["fields"][2]["default"] = json!(7);
+    registry.register("refunds-value", 12, record("Refund", &["order", "cents"]), &[]);
+    registry.register(":.emea:payments-value", 12, record("Payment", &["cents", "fee"]), &[]);
+    registry.register(":.emea:payments-value", 13, newer, &[]);
+    registry.register(":.keys:payments-key", 12, record("Key", &["shop", "id"]), &[]);
+    registry.register("payments-value", 14, record("Other", &["cents"]), &[]);
+    let message = [0_u8, 0, 0, 0, 12, 10, 2];
+    let values = decoder(&registry, &["cents", "fee", "tip"]);
+    assert_eq!(row(&values, &message).await.unwrap(), "5|1|7");
+    let keys = Decoder::of_keys(&remote(&registry), fields(&["id"])).unwrap();
+    assert_eq!(row(&keys, &message).await.unwrap(), "1");
+    let refunds = Remote { from: "kafka:refunds".to_owned(), ..remote(&registry) };
+    assert_eq!(row(&Decoder::new(&refunds, fields(&["cents"])).unwrap(), &message).await.unwrap(), "1");
+
+    registry.register("named.by.Record", 15, record("Record", &["fee"]), &[]);
+    registry.state.lock().is_strict = true;
+    assert_eq!(row(&values, &[0, 0, 0, 0, 15, 10]).await.unwrap(), "|5|");
+}
+
+/// Registers schema 3 in a context. It refers to `money` there, which the default context has too.
+fn with_reference(registry: &Mock) -> [u8; 16] {
+    registry.register("money", 1, record("Money", &["fee", "cents"]), &[]);
+    registry.register(":.emea:money", 1, record("Money", &["cents", "fee"]), &[]);
+    registry.register(":.emea:payments-value", 3, json!("Money"), &["money"])
+}
+
+#[tokio::test]
+async fn a_reference_is_in_the_context_of_its_parent() {
+    let registry = Mock::start().await;
+    with_reference(&registry);
+    assert_eq!(row(&decoder(&registry, &["cents"]), &[0, 0, 0, 0, 3, 10, 2]).await.unwrap(), "5");
+}
