@@ -14,10 +14,10 @@ use arrow::datatypes::{DataType, Field};
 
 use super::{
     avro,
-    formats::{Formats, Sorted},
+    formats::{Encoded, Formats, Sorted},
     schemas::Encoding,
 };
-use crate::schema_registry::Part;
+use crate::schema_registry::{Part, SchemaId};
 
 /// The most that a sample should have.
 pub(crate) const SAMPLE_MESSAGES: usize = 10_000;
@@ -55,7 +55,7 @@ pub(crate) fn are_declared(remote: &Remote, reserved: &[&str]) -> bool {
 ///
 /// # Errors
 /// No message of the sample can be decoded, or the registry does not answer.
-pub(crate) async fn columns(remote: &Remote, sample: &[&[u8]], reserved: &[&str]) -> Result<Option<Vec<Field>>> {
+pub(crate) async fn columns(remote: &Remote, sample: &[Encoded<'_>], reserved: &[&str]) -> Result<Option<Vec<Field>>> {
     let options = MessageOptions::resolve(remote)?;
     let formats = Formats::new(remote, &options, Part::Value)?;
     let mut fields = if are_declared(remote, reserved) {
@@ -79,7 +79,7 @@ pub(crate) async fn columns(remote: &Remote, sample: &[&[u8]], reserved: &[&str]
     Ok(Some(fields))
 }
 
-async fn inferred(remote: &Remote, formats: &Formats, sample: &[&[u8]]) -> Result<Option<Vec<Field>>> {
+async fn inferred(remote: &Remote, formats: &Formats, sample: &[Encoded<'_>]) -> Result<Option<Vec<Field>>> {
     let schema = match (&formats.given, &formats.registry) {
         (None, Some(registry)) if sample.is_empty() => registry.latest("").await?,
         (given, _) => given.clone(),
@@ -90,7 +90,7 @@ async fn inferred(remote: &Remote, formats: &Formats, sample: &[&[u8]]) -> Resul
     } else if sample.is_empty() {
         return Ok(None);
     } else {
-        let values: Vec<Option<&[u8]>> = sample.iter().copied().map(Some).collect();
+        let values: Vec<Option<Encoded<'_>>> = sample.iter().copied().map(Some).collect();
         fields = of_sample(formats.sort(&values).await?).map_err(|cause| {
             Error::invalid(format!(
                 "no message of the sample from topic {} is JSON or Avro, so its columns are unknown. Of the first: \
@@ -107,7 +107,12 @@ async fn inferred(remote: &Remote, formats: &Formats, sample: &[&[u8]]) -> Resul
 /// Fails with what is wrong with the first message, if all are bad.
 fn of_sample(Sorted { mut groups, mut bad }: Sorted<'_>) -> Result<Vec<Field>, String> {
     // A column has the name that the oldest schema gives it, since only newer ones know the other names.
-    groups.sort_by_key(|group| group.id);
+    groups.sort_by_key(|group| match group.id {
+        None => None,
+        Some(SchemaId::Number(id)) => Some(id),
+        // GUIDs tell no age, so they stay in the order of their messages.
+        Some(SchemaId::Guid(_)) => Some(u32::MAX),
+    });
     let (mut fields, mut texts, mut has_avro) = (Vec::new(), Vec::new(), false);
     for group in &groups {
         if let Encoding::Avro(schema) = &group.encoding {

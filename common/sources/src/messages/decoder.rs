@@ -24,7 +24,7 @@ use serde_json::Value;
 use super::{
     avro,
     columns::{ERROR, EXTRA, RAW, WHOLE, take_envelopes},
-    formats::{Formats, Group, Sorted},
+    formats::{Encoded, Formats, Group, Sorted},
     schemas::Encoding,
 };
 use crate::schema_registry::Part;
@@ -111,7 +111,10 @@ impl Decoder {
     /// # Errors
     /// The outer one is the registry's. The inner one has the bad messages: all if they are to be skipped, and
     /// otherwise at least the first.
-    pub(crate) async fn decode(&self, values: &[Option<&[u8]>]) -> Result<Result<Vec<ArrayRef>, Vec<BadMessage>>> {
+    pub(crate) async fn decode(
+        &self,
+        values: &[Option<Encoded<'_>>],
+    ) -> Result<Result<Vec<ArrayRef>, Vec<BadMessage>>> {
         let Sorted { groups, mut bad } = self.formats.sort(values).await?;
         let pieces = self.pieces(&groups, &mut bad);
         if self.on_bad != OnBad::Keep && !bad.is_empty() {
@@ -202,7 +205,7 @@ impl Decoder {
     /// Puts the rows back into the order of their messages.
     fn assemble(
         &self,
-        values: &[Option<&[u8]>],
+        values: &[Option<Encoded<'_>>],
         pieces: &[Piece<'_>],
         bad: &[(usize, String)],
     ) -> Result<Vec<ArrayRef>> {
@@ -227,7 +230,8 @@ impl Decoder {
             arrays.push(match field.name().as_str() {
                 ERROR => cast(&causes.iter().copied().collect::<StringViewArray>(), field.data_type())?,
                 RAW => {
-                    let raw: BinaryArray = causes.iter().zip(values).map(|(cause, value)| cause.and(*value)).collect();
+                    let kept = causes.iter().zip(values).map(|(cause, value)| cause.and(*value));
+                    let raw: BinaryArray = kept.map(|value| value.map(|value| value.data)).collect();
                     cast(&raw, field.data_type())?
                 }
                 _ => {

@@ -1,4 +1,5 @@
-//! Sorts messages by their encoding. JSON never begins with a zero byte, and the registry's wire format always does.
+//! Sorts messages by their encoding. JSON never begins with a zero byte, and the registry's wire format always does,
+//! unless a header names the schema.
 use std::{collections::HashMap, sync::Arc};
 
 use ancho_core::{
@@ -15,16 +16,24 @@ use super::{
     avro::{self, Schema},
     schemas::{Encoding, Found, Known, Registry},
 };
-use crate::schema_registry::{Part, unframed};
+use crate::schema_registry::{Part, SchemaId, unframed};
 
 const MAX_MESSAGE_BYTES: usize = 16 << 20;
+
+/// The key or the value of a message.
+#[derive(Clone, Copy)]
+pub(crate) struct Encoded<'a> {
+    pub(crate) data: &'a [u8],
+    /// See [`Part::header`].
+    pub(crate) header: Option<&'a [u8]>,
+}
 
 /// The messages of one encoding.
 pub(super) struct Group<'a> {
     /// Of the schema, if the messages name one.
-    pub(super) id: Option<u32>,
+    pub(super) id: Option<SchemaId>,
     pub(super) encoding: Encoding,
-    /// Each message's index, and its data without a header.
+    /// Each message's index, and its data without a prefix.
     pub(super) rows: Vec<usize>,
     pub(super) data: Vec<&'a [u8]>,
 }
@@ -38,7 +47,7 @@ pub(super) struct Sorted<'a> {
 
 pub(super) struct Formats {
     format: Format,
-    /// With it, no message has a header.
+    /// With it, no message names a schema.
     pub(super) given: Option<Arc<Schema>>,
     pub(super) registry: Option<Registry>,
     url_key: String,
@@ -64,20 +73,18 @@ impl Formats {
     }
 
     /// Tombstones are left out.
-    pub(super) async fn sort<'a>(&self, values: &[Option<&'a [u8]>]) -> Result<Sorted<'a>> {
+    pub(super) async fn sort<'a>(&self, values: &[Option<Encoded<'a>>]) -> Result<Sorted<'a>> {
         let mut sorted = Sorted::default();
-        let mut places: HashMap<Option<u32>, Result<usize, String>> = HashMap::new();
-        let mut last: Option<(Option<u32>, usize)> = None;
+        let mut places: HashMap<Option<SchemaId>, Result<usize, String>> = HashMap::new();
+        let mut last: Option<(Option<SchemaId>, usize)> = None;
         for (row, value) in values.iter().enumerate() {
             let Some(value) = *value else { continue };
-            if value.len() > MAX_MESSAGE_BYTES {
-                let (size, limit) = (value.len(), MAX_MESSAGE_BYTES >> 20);
-                sorted.bad.push((row, format!("it has {size} bytes, and the limit is {limit} MiB")));
-                continue;
-            }
-            let (id, data) = match unframed(value) {
-                Some((id, data)) if self.given.is_none() => (Some(id), data),
-                _ => (None, value),
+            let (id, data) = match self.split(value) {
+                Ok(parts) => parts,
+                Err(cause) => {
+                    sorted.bad.push((row, cause));
+                    continue;
+                }
             };
             let place = match last {
                 Some((known, place)) if known == id => place,
@@ -106,7 +113,24 @@ impl Formats {
         Ok(sorted)
     }
 
-    async fn encoding(&self, id: Option<u32>) -> Result<Found> {
+    /// The schema that a message names and its data, or why it is bad.
+    fn split<'a>(&self, Encoded { data, header }: Encoded<'a>) -> Result<(Option<SchemaId>, &'a [u8]), String> {
+        if data.len() > MAX_MESSAGE_BYTES {
+            return Err(format!("it has {} bytes, and the limit is {} MiB", data.len(), MAX_MESSAGE_BYTES >> 20));
+        }
+        // JSON with such a header needs no registry.
+        match (header.filter(|_| self.registry.is_some()), unframed(data)) {
+            _ if self.given.is_some() => Ok((None, data)),
+            (Some(header), _) => match SchemaId::of_header(header) {
+                None => Err("the header that names its schema has neither an ID nor a GUID".to_owned()),
+                id => Ok((id, data)),
+            },
+            (None, Some((id, rest))) => Ok((Some(SchemaId::Number(id)), rest)),
+            (None, None) => Ok((None, data)),
+        }
+    }
+
+    async fn encoding(&self, id: Option<SchemaId>) -> Result<Found> {
         let found = match (id, &self.registry) {
             (None, _) => Ok(self.given.clone().map_or(Encoding::Json, Encoding::Avro)),
             (Some(id), Some(registry)) => match registry.by_id(id).await? {
@@ -134,7 +158,7 @@ impl Formats {
 
 impl Sorted<'_> {
     /// The index of a new group.
-    fn add(&mut self, id: Option<u32>, found: Found) -> Result<usize, String> {
+    fn add(&mut self, id: Option<SchemaId>, found: Found) -> Result<usize, String> {
         self.groups.push(Group { id, encoding: found?, rows: Vec::new(), data: Vec::new() });
         Ok(self.groups.len() - 1)
     }

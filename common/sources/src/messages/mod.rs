@@ -11,4 +11,5 @@ mod schemas;
 pub(crate) use self::{
     columns::{SAMPLE_BYTES, SAMPLE_MESSAGES, are_declared, columns, error_columns},
     decoder::{BadMessage, Decoder},
+    formats::Encoded,
 };

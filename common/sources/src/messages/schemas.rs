@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use super::avro::Schema;
 use crate::{
     http::Api,
-    schema_registry::{Part, Reference, Registered},
+    schema_registry::{Part, Reference, Registered, SchemaId},
 };
 
 const CACHED_SCHEMAS: usize = 1024;
@@ -29,7 +29,7 @@ const CACHE_TIME: Duration = Duration::from_secs(60);
 const MAX_REFERENCES: usize = 100;
 
 /// The registry's URL, a subject, and the ID that messages name.
-type Key = (String, String, u32, Role);
+type Key = (String, String, SchemaId, Role);
 
 /// Each entry has the time until which it is used without asking.
 static CACHE: LazyLock<Mutex<HashMap<Key, (Instant, Known)>>> = LazyLock::new(Mutex::default);
@@ -72,13 +72,13 @@ impl Registry {
         Ok(Some(Self { api: Api::of(&api)?, url: api.from, subject: part.subject(remote.target()) }))
     }
 
-    pub(super) async fn by_id(&self, id: u32) -> Result<Found<Known>> {
+    pub(super) async fn by_id(&self, id: SchemaId) -> Result<Found<Known>> {
         let found = self.cached(id, Role::Writer, self.fetch(id).boxed()).await;
         found.map_err(|error| error.context(&format!("schema {id} of the registry")))
     }
 
     /// As [`latest`](Self::latest), but cached. Each `writer` has its own entry, which thus is never older than it.
-    pub(super) async fn reader(&self, writer: u32, context: &str) -> Result<Option<Arc<Schema>>> {
+    pub(super) async fn reader(&self, writer: SchemaId, context: &str) -> Result<Option<Arc<Schema>>> {
         let latest = self.latest(context).map(|found| -> Result<Found<Known>> {
             Ok(Ok(Known { encoding: found?.map_or(Encoding::Json, Encoding::Avro), context: context.to_owned() }))
         });
@@ -88,7 +88,12 @@ impl Registry {
         })
     }
 
-    async fn cached(&self, id: u32, role: Role, fetch: BoxFuture<'_, Result<Found<Known>>>) -> Result<Found<Known>> {
+    async fn cached(
+        &self,
+        id: SchemaId,
+        role: Role,
+        fetch: BoxFuture<'_, Result<Found<Known>>>,
+    ) -> Result<Found<Known>> {
         let key = (self.url.clone(), self.subject.clone(), id, role);
         let cached = CACHE.lock().get(&key).cloned();
         if let Some((_, known)) = cached.as_ref().filter(|(until, _)| Instant::now() < *until) {
@@ -123,8 +128,12 @@ impl Registry {
         })
     }
 
-    async fn fetch(&self, id: u32) -> Result<Found<Known>> {
-        let Some(mut own) = Registered::by_id(&self.api, id, Some(self.subject.as_str())).await? else {
+    async fn fetch(&self, id: SchemaId) -> Result<Found<Known>> {
+        let found = match id {
+            SchemaId::Number(number) => Registered::by_id(&self.api, number, Some(self.subject.as_str())).await?,
+            SchemaId::Guid(guid) => Registered::by_guid(&self.api, guid).await?,
+        };
+        let Some(mut own) = found else {
             return Ok(Err(format!("the registry has no schema {id}")));
         };
         // The references need a context, and that of the topic stands in for one that the answer lacks.

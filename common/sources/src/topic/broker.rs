@@ -10,18 +10,18 @@ use ancho_core::{
 };
 use ancho_macros::async_trait;
 use arrow::datatypes::Field;
-use bytes::Bytes;
 use futures::FutureExt;
 
 use super::{
     Scan, Topic,
     columns::RESERVED,
     pool::{Connection, Reader},
-    rows::{BATCH_ROWS, Rows},
+    rows::{BATCH_ROWS, Rows, encoded},
 };
 use crate::{
     kafka::{EARLIEST, LATEST},
-    messages::{self, SAMPLE_BYTES, SAMPLE_MESSAGES},
+    messages::{self, Encoded, SAMPLE_BYTES, SAMPLE_MESSAGES},
+    schema_registry::Part,
 };
 
 pub(super) struct Broker(pub(super) Remote);
@@ -47,14 +47,15 @@ impl Broker {
         Ok((id, count))
     }
 
-    /// The first values of a range, up to a share of the limits of a sample.
-    async fn values(&self, range: Range, shares: usize) -> Result<Vec<Bytes>> {
+    /// The first values of a range with the headers that name their schemas, up to a share of the limits of a sample.
+    async fn values(&self, range: Range, shares: usize) -> Result<Vec<(Vec<u8>, Option<Vec<u8>>)>> {
         let (mut values, mut bytes, mut reader) = (Vec::new(), 0, Reader::open(&self.0, None, range).await?);
         while let Some(records) = reader.next().await? {
-            for value in records.into_iter().filter_map(|record| record.value) {
-                bytes += value.len();
+            for record in &records {
+                let Some(Encoded { data, header }) = encoded(record, Part::Value) else { continue };
+                bytes += data.len() + header.map_or(0, <[u8]>::len);
                 // A copy, which does not hold the whole fetch.
-                values.push(Bytes::copy_from_slice(&value));
+                values.push((data.to_vec(), header.map(<[u8]>::to_vec)));
                 if values.len() >= SAMPLE_MESSAGES / shares || bytes >= SAMPLE_BYTES / shares {
                     return Ok(values);
                 }
@@ -106,7 +107,8 @@ impl Topic for Broker {
                 }
             }
         }
-        let sample: Vec<&[u8]> = sample.iter().map(|value| &value[..]).collect();
+        let sample: Vec<Encoded<'_>> =
+            sample.iter().map(|(data, header)| Encoded { data: data.as_slice(), header: header.as_deref() }).collect();
         messages::columns(&self.0, &sample, &RESERVED).await
     }
 

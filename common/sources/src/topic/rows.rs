@@ -29,7 +29,8 @@ use super::{
 };
 use crate::{
     Batches,
-    messages::{BadMessage, Decoder},
+    messages::{BadMessage, Decoder, Encoded},
+    schema_registry::Part,
 };
 
 /// The most messages that are decoded at once.
@@ -137,10 +138,8 @@ impl Rows {
                 let mut faults = self.bad_keys(&records, are_deleted);
                 let mut columns = Vec::new();
                 if let Some(Decoded { decoder, columns: fields }) = decoded {
-                    let bytes: Vec<Option<&[u8]>> = records
-                        .iter()
-                        .map(|record| if are_deleted { record.key.as_deref() } else { record.value.as_deref() })
-                        .collect();
+                    let part = if are_deleted { Part::Key } else { Part::Value };
+                    let bytes: Vec<Option<Encoded<'_>>> = records.iter().map(|record| encoded(record, part)).collect();
                     match decoder.decode(&bytes).boxed().await? {
                         Ok(arrays) => columns.extend(fields.iter().map(|field| field.name().as_str()).zip(arrays)),
                         Err(found) => faults.extend(found),
@@ -199,6 +198,15 @@ impl Rows {
         let columns = self.schema.fields().iter().map(column).collect::<Result<Vec<ArrayRef>>>()?;
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
+}
+
+/// `None` if the record lacks that part.
+pub(super) fn encoded(record: &ConsumerRecord, part: Part) -> Option<Encoded<'_>> {
+    let data = match part {
+        Part::Key => record.key.as_deref()?,
+        Part::Value => record.value.as_deref()?,
+    };
+    Some(Encoded { data, header: part.header(&record.headers) })
 }
 
 /// A column from the records. Any other is NULL, as in a tombstone.

@@ -13,10 +13,14 @@ use arrow::{
     datatypes::{DataType, Field, Fields},
     util::display::array_value_to_string,
 };
+use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::{CACHE, mock::Mock};
-use crate::messages::Decoder;
+use crate::{
+    messages::{Decoder, Encoded, columns},
+    schema_registry::Part,
+};
 
 fn remote(registry: &Mock) -> Remote {
     let params = [("kafka_schema_registry_url".to_owned(), Secret::new(registry.url.as_str()))].into();
@@ -33,14 +37,18 @@ fn fields(names: &[&str]) -> Fields {
     names.iter().map(|name| Field::new(*name, DataType::Int64, true)).collect()
 }
 
-fn decoder(registry: &Mock, columns: &[&str]) -> Decoder {
-    Decoder::new(&remote(registry), fields(columns)).unwrap()
+fn decoder(registry: &Mock, names: &[&str]) -> Decoder {
+    Decoder::new(&remote(registry), fields(names)).unwrap()
+}
+
+async fn row(decoder: &Decoder, data: &[u8]) -> Result<String> {
+    row_with(decoder, None, data).await
 }
 
 /// The row of a message, or why it is bad.
-async fn row(decoder: &Decoder, data: &[u8]) -> Result<String> {
+async fn row_with(decoder: &Decoder, header: Option<&[u8]>, data: &[u8]) -> Result<String> {
     let text = |array: &ArrayRef| array_value_to_string(array, 0).unwrap();
-    Ok(match decoder.decode(&[Some(data)]).await? {
+    Ok(match decoder.decode(&[Some(Encoded { data, header })]).await? {
         Ok(arrays) => arrays.iter().map(text).collect::<Vec<_>>().join("|"),
         Err(bad) => bad[0].cause.clone(),
     })
@@ -120,4 +128,60 @@ async fn a_reference_is_in_the_context_of_its_parent() {
     let registry = Mock::start().await;
     with_reference(&registry);
     assert_eq!(row(&decoder(&registry, &["cents"]), &[0, 0, 0, 0, 3, 10, 2]).await.unwrap(), "5");
+}
+
+#[tokio::test]
+async fn soft_deleted_schemas_are_read() {
+    let registry = Mock::start().await;
+    with_reference(&registry);
+    registry.state.lock().deleted = vec![":.emea:payments-value", ":.emea:money"];
+    assert_eq!(row(&decoder(&registry, &["cents", "tip"]), &[0, 0, 0, 0, 3, 10, 2]).await.unwrap(), "5|");
+}
+
+#[tokio::test]
+async fn a_header_names_the_schema() {
+    let registry = Mock::start().await;
+    let by_guid = |guid: [u8; 16]| [&[1_u8][..], &guid[..]].concat();
+    let five = by_guid(registry.register("named.by.Record", 5, record("Five", &["a", "b", "c", "d", "cents"]), &[]));
+    let (referring, unknown) = (by_guid(with_reference(&registry)), by_guid([0; 16]));
+    let values = decoder(&registry, &["cents"]);
+    // It looks like the prefix for schema 10.
+    let data = [0_u8, 0, 0, 0, 10];
+    assert_eq!(row_with(&values, Some(&five[..]), &data).await.unwrap(), "5");
+    assert_eq!(row_with(&values, Some(&[0_u8, 0, 0, 0, 5][..]), &data).await.unwrap(), "5");
+    assert_eq!(row_with(&values, Some(&referring[..]), &[10, 2]).await.unwrap(), "5");
+    assert!(row_with(&values, Some(&unknown[..]), &data).await.unwrap().contains("has no schema 00000000-0000-"));
+    assert!(row_with(&values, Some(&five[..9]), &data).await.unwrap().contains("neither an ID nor a GUID"));
+
+    let sample = [Encoded { data: &data, header: Some(&five[..]) }];
+    let inferred = columns(&remote(&registry), &sample, &[]).await.unwrap().unwrap();
+    assert_eq!(inferred[4].name(), "cents");
+
+    let mut without_registry = remote(&registry);
+    without_registry.params.clear();
+    let plain = Decoder::new(&without_registry, fields(&["cents"])).unwrap();
+    assert_eq!(row_with(&plain, Some(&five[..]), br#"{"cents": 5}"#).await.unwrap(), "5");
+}
+
+#[test]
+fn the_last_header_of_a_part_counts() {
+    let headers = [("__value_schema_id", "a"), ("__key_schema_id", "b"), ("__value_schema_id", "c")]
+        .map(|(name, value)| (name.to_owned(), Some(Bytes::from(value))));
+    assert_eq!(Part::Key.header(&headers), Some(&b"b"[..]));
+    assert_eq!(Part::Value.header(&headers), Some(&b"c"[..]));
+}
+
+#[tokio::test]
+async fn a_subject_that_the_registry_denies_gives_no_defaults() {
+    let registry = Mock::start().await;
+    registry.register("named.by.Record", 1, record("Record", &["cents"]), &[]);
+    let (values, message) = (decoder(&registry, &["cents", "fee"]), [0_u8, 0, 0, 0, 1, 10]);
+    for code in [40301, 403, 40403] {
+        registry.state.lock().denial = Some(code);
+        expire(&registry);
+        assert_eq!(row(&values, &message).await.unwrap(), "5|");
+    }
+    // A proxy's refusal may pass, and the rows would lack their defaults for good.
+    registry.state.lock().proxy = Some((403, "Forbidden"));
+    assert_eq!(columns(&remote(&registry), &[], &[]).await.unwrap_err().kind, ErrorKind::Invalid);
 }

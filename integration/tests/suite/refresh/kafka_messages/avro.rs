@@ -1,5 +1,10 @@
 //! Avro messages, as fastavro writes them.
-use ancho_integration::{Client, cluster::in_process::ClusterBuilder, kafka::Kafka, run, turns};
+use ancho_integration::{
+    Client,
+    cluster::in_process::ClusterBuilder,
+    kafka::{Kafka, Message},
+    run, turns,
+};
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
@@ -32,6 +37,7 @@ fn avro_keeps_its_types_while_its_schema_evolves() {
         each_type_has_its_column(&client, &mut kafka).await?;
         schemas_evolve(&client, &mut kafka).await?;
         older_messages_get_defaults(&client, &mut kafka).await?;
+        headers_name_schemas(&client, &mut kafka).await?;
         bad_data_is_kept(&client, &mut kafka).await?;
         cluster.stop().await
     });
@@ -178,6 +184,34 @@ async fn older_messages_get_defaults(client: &Client, kafka: &mut Kafka) -> Resu
         r#"1|1970-01-01T00:00:00|g|1970-01-01|NULL|a|{"unread":2}"#,
     ];
     becomes(client, "SELECT _offset, sent, items[1]['unit'], since, price, note, _extra FROM defaults", &wanted).await
+}
+
+async fn headers_name_schemas(client: &Client, kafka: &mut Kafka) -> Result<()> {
+    let registry = Server::start_registry().await?;
+    let key = record("K", &[("id", json!("int"))]);
+    let value = record("V", &[("note", json!(["null", "string"])), ("id", json!("int"))]);
+    // The bytes of the GUIDs are all `k`, and all `v`.
+    for (guid, schema) in
+        [("6b6b6b6b-6b6b-6b6b-6b6b-6b6b6b6b6b6b", key), ("76767676-7676-7676-7676-767676767676", value)]
+    {
+        registry.set(&format!("/schemas/guids/{guid}"), &[plain(json!({"schema": schema.to_string()}).to_string())]);
+    }
+    let header = |name: &str, byte: &str| (name.to_owned(), Value::from(format!("\u{1}{}", byte.repeat(16))));
+    let message = |key: &str, value: Option<&str>| Message {
+        topic: "headed".to_owned(),
+        partition: 0,
+        key: Some(key.to_owned()),
+        value: value.map(str::to_owned),
+        headers: [header("__key_schema_id", "k"), header("__value_schema_id", "v")].into_iter().collect(),
+    };
+    kafka.create("headed", 1).await?;
+    let messages = [message("\u{2}", Some("\0\u{2}")), message("\u{4}", Some("\0\u{4}")), message("\u{2}", None)];
+    kafka.produce(&messages).await?;
+    let spec = json!({"params": {"kafka_schema_registry_url": registry.url}, "acceleration": {"primary_key": "id"}});
+    apply(client, kafka, "headed", spec).await?;
+    becomes(client, "SELECT id, note FROM headed", &["2|NULL"]).await?;
+    client.update("DROP TABLE headed").await?;
+    Ok(())
 }
 
 async fn bad_data_is_kept(client: &Client, kafka: &mut Kafka) -> Result<()> {
