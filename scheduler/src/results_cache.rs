@@ -1,12 +1,12 @@
 //! The results cache. Nothing invalidates an entry: a query that is authorized on its own linearizable state uses one
-//! only if that state has the very tables, views and functions that the result was computed from.
+//! only if that state has the very tables, views, functions and types that the result was computed from.
 use std::{
     fmt,
     sync::{Arc, Weak},
     time::Instant,
 };
 
-use ancho_control::state::{AccessVersion, ClusterState, Table, View, functions::FunctionsVersion};
+use ancho_control::state::{AccessVersion, ClusterState, EnumsVersion, Table, View, functions::FunctionsVersion};
 use ancho_core::{
     spec::results_cache::ResultsCacheOptions,
     tree::{PlanTree, Tree},
@@ -104,6 +104,7 @@ struct Inputs {
     tables: Vec<Weak<Table>>,
     views: Vec<Weak<View>>,
     functions: FunctionsVersion,
+    enums: EnumsVersion,
     /// Policies and grants, if the query reads a protected table.
     access: Option<AccessVersion>,
 }
@@ -112,13 +113,15 @@ impl Inputs {
     fn of(plan: &ReusablePlan, state: &ClusterState) -> Self {
         let views = plan.basis().views().iter().map(Arc::downgrade).collect();
         let tables = plan.basis().tables(state).into_iter().map(Arc::downgrade).collect();
-        Self { tables, views, functions: state.functions_version(), access: plan.basis().access().cloned() }
+        let (functions, enums) = (state.functions_version(), state.enums_version());
+        Self { tables, views, functions, enums, access: plan.basis().access().cloned() }
     }
 
     fn are(&self, other: &Self) -> bool {
         self.tables.iter().map(Weak::as_ptr).eq(other.tables.iter().map(Weak::as_ptr))
             && self.views.iter().map(Weak::as_ptr).eq(other.views.iter().map(Weak::as_ptr))
             && self.functions == other.functions
+            && self.enums == other.enums
             && self.access == other.access
     }
 }

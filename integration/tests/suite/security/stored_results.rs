@@ -133,6 +133,17 @@ async fn functions_are_current_and_have_owners(server: &Server, admin: &Client, 
     Ok(())
 }
 
+async fn labels_are_current(admin: &Client, ann: &User) -> Result<()> {
+    for sql in ["CREATE TYPE e AS ENUM ('a', 'b')", "CREATE TABLE labeled (x e)", "INSERT INTO labeled VALUES ('a')"] {
+        admin.update(sql).await?;
+    }
+    let last = "SELECT CAST(enum_last(x) AS TEXT) AS n FROM labeled";
+    assert_eq!(ann.twice(last).await?, r#"MISS "b", HIT "b""#);
+    admin.update("ALTER TYPE e ADD VALUE 'c'").await?;
+    assert_eq!(ann.twice(last).await?, r#"MISS "c", HIT "c""#);
+    Ok(())
+}
+
 async fn privileges_hold(server: &Server, admin: &Client, bo: &User) -> Result<()> {
     let (own, create) = (server.client()?.with_token(&bo.key), format!("CREATE MATERIALIZED VIEW m AS {SUM}"));
     admin.update("GRANT CREATE ON SCHEMA public TO bo").await?;
@@ -177,6 +188,7 @@ fn stored_results_are_current_and_the_users_own() {
         all_ports_share_it(&server, &cy).await?;
         privileges_hold(&server, &admin, &bo).await?;
         functions_are_current_and_have_owners(&server, &admin, &ann).await?;
+        labels_are_current(&admin, &ann).await?;
         for (keys, answers) in [("item_ttl: 0s", "MISS 14, MISS 14"), ("enabled: false", "OFF 14, OFF 14")] {
             admin.apply(&spec(keys)).await?;
             assert_eq!(ann.twice(SUM).await?, answers);
