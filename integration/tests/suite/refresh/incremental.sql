@@ -77,6 +77,14 @@ UPDATE sales SET pieces = 2 WHERE id = 1000
 -- !is 3: SELECT rows_read FROM system.refreshes WHERE table_name = 'once' AND rows_changed = 2
 -- !forget
 
+-- Only parentheses change.
+CREATE VIEW shifted AS SELECT id - (2 - 1) AS n FROM shops
+CREATE MATERIALIZED VIEW shifts AS SELECT n FROM shifted
+CREATE OR REPLACE VIEW shifted AS SELECT id - 2 - 1 AS n FROM shops
+-- !refresh shifts: that the query uses changed
+-- !refresh
+-- !forget
+
 -- A removed row meets a new one, with which it never coexisted.
 CREATE TABLE dividends AS SELECT 1 AS k, 6 AS v
 CREATE TABLE divisors AS SELECT 1 AS k, 2 AS v

@@ -6,10 +6,12 @@
 //! * `top` – the topmost aggregate or window, whose keys the view stores; `weighted`: aggregates that merge their change
 //! * `inputs` – the present rows, the former rows and the change of each scan
 //! * `rules` – the change of each kind of node; `restrict`: a plan's rows for some keys only
+//! * `meaning` – tells when a query is no longer the one that the stored rows come from
 //! * `edits` – which stored rows go, and which rows come
 //! * `run` – runs the queries of one refresh; everything else is pure
 mod edits;
 mod inputs;
+mod meaning;
 mod plans;
 mod restrict;
 mod rules;
@@ -18,20 +20,15 @@ mod support;
 mod top;
 mod weighted;
 
-use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_control::state::{InputIndex, Table};
-use ancho_core::{
-    alter::VIEW_HASH,
-    error::Error,
-    release::Release,
-    tree::{PlanTree, Tree},
-};
+use ancho_core::{alter::VIEW_HASH, error::Error, tree::Tree};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema};
 use datafusion::{
     common::{
         alias::AliasGenerator,
-        tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult},
     },
     logical_expr::{Expr, LogicalPlan, expr_rewriter::unnormalize_cols},
 };
@@ -43,6 +40,7 @@ pub use self::{
     support::is_immutable,
 };
 use self::{
+    meaning::meaning_of,
     plans::{Numbers, column, columns, hash_of, project, with_input},
     restrict::Keys,
     top::Top,
@@ -244,18 +242,4 @@ fn tables_of(attempt: &Attempt, plan: &LogicalPlan) -> PlanResult<Vec<Arc<Table>
     tables.sort_by_key(|table| table.id);
     tables.dedup_by_key(|table| table.id);
     Ok(tables)
-}
-
-fn meaning_of(rows: &LogicalPlan) -> PlanResult<String> {
-    let mut text = format!("{}\n{}", Release::current().plan_version, rows.display_indent_schema());
-    // A plan shows only the first rows of a list of values.
-    rows.apply_plans(|node| {
-        if let LogicalPlan::Values(list) = node {
-            for value in list.values.iter().flatten() {
-                let _ = write!(text, "\n{value}");
-            }
-        }
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    Ok(text)
 }

@@ -108,6 +108,13 @@ ann> CREATE MATERIALIZED VIEW kept AS SELECT id FROM t
 SELECT * FROM kept ORDER BY id
 REFRESH MATERIALIZED VIEW kept
 SELECT * FROM kept ORDER BY id
+olga> ALTER POLICY own ON t USING (NOT (tenant = 'ann' AND n > 100000))
+REFRESH MATERIALIZED VIEW kept
+SELECT * FROM kept ORDER BY id
+olga> ALTER POLICY own ON t USING (NOT tenant = 'ann' AND n > 100000)
+REFRESH MATERIALIZED VIEW kept
+SELECT * FROM kept ORDER BY id
+olga> ALTER POLICY own ON t USING (tenant = current_user)
 ann> CREATE TABLE copied AS SELECT * FROM t
 SELECT id FROM copied ORDER BY id
 olga> CREATE TABLE members (tenant TEXT, member TEXT, level INT)
