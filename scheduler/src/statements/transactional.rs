@@ -94,7 +94,7 @@ impl StatementContext {
                 Command::DropTable { .. } | Command::RenameTable { .. } | Command::ChangeObjects(_) => {}
                 _ if may_run_at_once(transaction, &command) => return Ok(Some(command)),
                 _ => {
-                    let (table, _) = alteration(&command).ok_or_else(|| not_undoable("this change of a table"))?;
+                    let (table, _) = command.alteration().ok_or_else(|| not_undoable("this change of a table"))?;
                     return self.defer(Step::Alter { table, command: Box::new(command) }).await.map(|()| None);
                 }
             }
@@ -147,21 +147,10 @@ impl StatementContext {
     }
 }
 
-/// The table that a command alters, and the change of its columns.
-fn alteration(command: &Command) -> Option<(TableId, Option<&ColumnChange>)> {
-    Some(match command {
-        Command::SetParams { table, .. } => (*table, None),
-        Command::AlterColumns { table, change, .. } => (*table, Some(change)),
-        Command::AlterConstraints(change) => (change.table, change.column.as_ref().map(|(column, _)| column)),
-        Command::AlterGeneration(change) => (change.base.table, change.base.column.as_ref().map(|(column, _)| column)),
-        _ => return None,
-    })
-}
-
 /// Whether a command alters a new table in a way that the transaction's writes and steps do not depend on. Then the table
 /// needs no copy before the next write.
 fn may_run_at_once(transaction: &Transaction, command: &Command) -> bool {
-    let Some((table, column)) = alteration(command) else { return false };
+    let Some((table, column)) = command.alteration() else { return false };
     // Grants, policies and views name columns too, and find the table only by the name that a step gives it.
     let is_safe = |part: ColumnChange| {
         matches!(part, ColumnChange::Add { .. } | ColumnChange::Widen { .. } | ColumnChange::Redeclare { .. })

@@ -190,6 +190,21 @@ fn other_sessions_see_no_uncommitted_column_and_lose_no_row() {
             (one, "COMMIT; SELECT * FROM t WHERE k NOT BETWEEN 1 AND 8 ORDER BY k", "0|-5000000000 9|9 10|10"),
         ])
         .await?;
+        // The values that a transaction has copied before it drops their column must be all.
+        for (key, copy) in [
+            (11, "ALTER TABLE t ADD moved BIGINT; UPDATE t SET moved = w"),
+            (12, "CREATE TABLE moved AS SELECT k, w FROM t"),
+        ] {
+            let begin = format!("BEGIN ISOLATION LEVEL READ COMMITTED; {copy}; ALTER TABLE t DROP w");
+            let insert = format!("INSERT INTO t VALUES ({key}, 20)");
+            check(&[(one, &begin, ""), (other, &insert, ""), (one, "COMMIT", "!40001")]).await?;
+        }
+        check(&[
+            (one, "BEGIN ISOLATION LEVEL READ COMMITTED; ALTER TABLE t ADD moved BIGINT; UPDATE t SET moved = w", ""),
+            (one, "ALTER TABLE t DROP w; COMMIT", ""),
+            (other, "SELECT * FROM t WHERE k > 10 ORDER BY k", "11|20 12|20"),
+        ])
+        .await?;
         cluster.stop().await
     });
 }

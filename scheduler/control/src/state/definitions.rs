@@ -5,6 +5,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_core::{
+    alter::ColumnChange,
     error::{Error, Result},
     ids::TableId,
     release::ClusterVersion,
@@ -68,6 +69,20 @@ pub fn is_pending_schema(name: &str) -> bool {
     PENDING.iter().any(|prefix| name.starts_with(prefix))
 }
 
+impl Command {
+    /// The table that it alters, and the change of its columns.
+    #[must_use]
+    pub fn alteration(&self) -> Option<(TableId, Option<&ColumnChange>)> {
+        Some(match self {
+            Self::SetParams { table, .. } => (*table, None),
+            Self::AlterColumns { table, change, .. } => (*table, Some(change)),
+            Self::AlterConstraints(change) => (change.table, change.column.as_ref().map(|(column, _)| column)),
+            Self::AlterGeneration(change) => (change.base.table, change.base.column.as_ref().map(|(column, _)| column)),
+            _ => return None,
+        })
+    }
+}
+
 impl Step {
     /// The pending table that it names.
     #[must_use]
@@ -83,6 +98,14 @@ impl Step {
     #[must_use]
     pub fn altered(&self) -> Option<TableId> {
         if let Self::Alter { table, .. } = self { Some(*table) } else { self.constrained() }
+    }
+
+    /// The table of which it drops a column.
+    #[must_use]
+    pub fn narrowed(&self) -> Option<TableId> {
+        let Self::Alter { table, command } = self else { return None };
+        let parts = command.alteration()?.1?.parts();
+        parts.iter().any(|part| matches!(part, ColumnChange::Drop { .. })).then_some(*table)
     }
 
     /// The view whose refresh it ends.

@@ -164,14 +164,16 @@ impl Transaction {
         }
     }
 
-    /// The reads that its commit depends on. Those of a table that it drops or renames always count, or a copy of that
-    /// table could lack committed rows.
+    /// The reads that its commit depends on. Those of a table that it drops, renames or drops a column of always count,
+    /// or a copy of that table or column could lack committed rows.
     pub(super) fn validated_reads(&self, all: bool) -> Arc<ReadSet> {
         let inner = self.inner.lock();
         match inner.snapshot.as_ref().filter(|_| inner.defining.is_some() || !self.premises.is_empty()) {
             Some((snapshot, _)) => {
-                let displaced: BTreeSet<TableId> = inner.definitions.displaced.tables.keys().copied().collect();
-                let reads = self.reads.of_committed(snapshot, (!all).then_some(&displaced));
+                let narrowed = inner.definitions.steps.iter().filter_map(Step::narrowed);
+                let sources: BTreeSet<TableId> =
+                    inner.definitions.displaced.tables.keys().copied().chain(narrowed).collect();
+                let reads = self.reads.of_committed(snapshot, (!all).then_some(&sources));
                 Arc::new(reads.and(self.premises.of_committed(snapshot, None)))
             }
             None if all => Arc::clone(&self.reads),
