@@ -3,7 +3,7 @@ use std::{borrow::Cow, ops::Deref, path::PathBuf, sync::Arc, time::Duration};
 
 use ancho_control::{
     placement::growth::GrowthPolicy,
-    raft::{RaftNode, submit::propose},
+    raft::RaftNode,
     state::{ClusterState, Command, NewTable, Table},
 };
 use ancho_core::{
@@ -184,14 +184,16 @@ impl Engine {
     ) -> Self {
         let publisher = Publisher::new(node.clone(), channels.clone(), patience.partition_wait);
         let sessions = sessions.named(scheduler_name(&node)).collecting_statistics();
+        let locks = Locks::new(node.clone());
         let writer = Writer::new(node.clone(), channels.clone())
+            .with_locks(Arc::clone(&locks))
             .with_sessions(sessions.clone())
             .waiting(patience.partition_wait);
         let transactions = Transactions::new(writer.clone(), patience.transaction_idle);
         let registry = Queries::new(node.clone(), channels.clone());
         Self {
             registry,
-            locks: Locks::new(node.clone()),
+            locks,
             working_columns: Arc::new(WorkingColumns::new(Peers::new(node.clone(), channels.clone()))),
             usage: Arc::default(),
             filter_counts: Arc::new(ClusterFilterCounts::new(Peers::new(node.clone(), channels.clone()))),
@@ -763,7 +765,7 @@ impl StatementContext {
             Some((user, name)) => Command::Owned { user, name, command: Box::new(command) },
             None => command,
         };
-        propose(&self.node, command).await?;
+        self.writer().propose_for(caller, command).await?;
         if let Some(table) = adjusted {
             Box::pin(self.begin_journals(table)).await?;
         }

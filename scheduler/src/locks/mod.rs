@@ -16,12 +16,13 @@ use ancho_control::{
     raft::{RaftNode, submit},
     state::{
         ClusterState, Command, Outcome,
-        locks::{Lock, LockChange, LockMode, LockOutcome, LockRequest, LockTarget, MAX_LOCKS},
+        locks::{Lock, LockChange, LockMode, LockOutcome, LockRequest, LockTarget, MAX_LOCKS, lost_locks},
     },
 };
 use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
     limits::too_large,
+    release::ClusterVersion,
 };
 use ancho_frontend::session::Session;
 use parking_lot::Mutex;
@@ -118,6 +119,28 @@ impl Locks {
         self.requests.lock().granted.get(&(owner(session), wanted))?.upgrade()
     }
 
+    /// All locks of a session.
+    ///
+    /// # Errors
+    /// Its end has released some.
+    pub(crate) fn held_by(&self, session: &Session) -> Result<Vec<Arc<Grant>>> {
+        let (id, requests) = (owner(session), self.requests.lock());
+        let own = requests.granted.iter().filter(|((holder, _), _)| *holder == id);
+        let grants = Vec::from_iter(own.filter_map(|(_, grant)| grant.upgrade()));
+        drop(requests);
+        if session.has_lost_locks() { Err(lost_locks()) } else { Ok(grants) }
+    }
+
+    /// Proposes a change that is applied only if the session still has its locks. It releases none meanwhile.
+    pub(crate) async fn propose_for(&self, session: &Session, mut command: Command) -> Result<Outcome> {
+        let grants = self.held_by(session)?;
+        if !grants.is_empty() && self.node.state().cluster_version() >= ClusterVersion::V5 {
+            let locks = grants.iter().map(|grant| grant.id).collect();
+            command = Command::WithLocks { locks, command: Box::new(command) };
+        }
+        submit::propose(&self.node, command).await
+    }
+
     /// Takes a lock that the session does not hold. `None` if it would have had to wait.
     pub(crate) async fn acquire(
         self: &Arc<Self>,
@@ -190,8 +213,10 @@ impl Locks {
             let (locks, ended) = (Arc::downgrade(self), grant.session.ended());
             tokio::spawn(async move {
                 ended.cancelled().await;
-                if let Some(locks) = locks.upgrade() {
-                    locks.kept.lock().remove(&session);
+                let own = locks.upgrade().and_then(|locks| locks.kept.lock().remove(&session));
+                // Before the grants are dropped, so that a commit finds either them or the mark.
+                if let Some((grant, _)) = own.iter().flat_map(HashMap::values).next() {
+                    grant.session.lose_locks();
                 }
             });
             HashMap::new()

@@ -83,11 +83,10 @@ impl StatementContext {
 
     /// Waits for the table locks of other sessions. Returns the caller in the session that has the transaction's own.
     async fn before_commit(&self, id: &str, caller: &Caller) -> Result<Option<Caller>> {
-        if self.node().state().locks().is_empty() {
-            return Ok(None);
-        }
         let Ok(transaction) = self.transactions.get(id) else { return Ok(None) };
-        if let Err(error) = self.inside(&transaction).called_by(caller).await_commit_locks().await {
+        if !self.node().state().locks().is_empty()
+            && let Err(error) = self.inside(&transaction).called_by(caller).await_commit_locks().await
+        {
             self.transactions.roll_back(id).await;
             return Err(error);
         }

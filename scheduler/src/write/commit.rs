@@ -6,7 +6,6 @@ use std::{
 
 use ancho_control::{
     commit::{Attachments, Coordinator, Round, Step, behind},
-    raft::submit::propose,
     sessions::wait_until,
     state::{ClusterState, Command, CommittedPart, StagedPart, TransactionPart, WriteRequest},
 };
@@ -83,7 +82,7 @@ impl Writer {
             let command = coordinator.proposal(command, self.attachments(&validation, entries.clone()));
             // From here on a caller that goes away must not take back what may be committed.
             staged.settle();
-            let answer = propose(&self.node, self.copies.around(command)).await;
+            let answer = self.propose_for(caller, self.copies.around(command)).await;
             let step = coordinator.answered(answer, validation.is_needed());
             if step.may_discard() {
                 staged.reopen();
@@ -194,7 +193,7 @@ impl Writer {
                 (None, request) => Command::CommitTransaction { parts: own.parts(), request },
             };
             let command = coordinator.proposal(command, self.attachments(&validation, Vec::new()));
-            let answer = propose(&self.node, self.copies.around(command)).await;
+            let answer = self.propose_for(caller, self.copies.around(command)).await;
             match coordinator.answered(answer, validation.is_needed()) {
                 Step::Publish(parts) => {
                     drop(validation);

@@ -1,19 +1,37 @@
-//! A commit waits while `LOCK TABLE` excludes the writers of one of its tables.
-use ancho_control::state::{
-    ClusterState, WriteRequest,
-    locks::{Lock, LockChange},
+//! A commit waits while `LOCK TABLE` excludes the writers of one of its tables, and names the locks of its own session.
+use std::sync::Arc;
+
+use ancho_control::{
+    raft::submit::propose,
+    state::{
+        ClusterState, Command, Outcome, WriteRequest,
+        locks::{Lock, LockChange},
+    },
 };
 use ancho_core::{
     error::{Error, Result},
     ids::TableId,
 };
 use ancho_frontend::caller::Caller;
-use futures::{FutureExt, TryFutureExt};
+use futures::{FutureExt, TryFutureExt, future::BoxFuture};
 
 use super::Writer;
-use crate::locks;
+use crate::locks::{self, Locks};
 
 impl Writer {
+    /// The same, able to write for sessions.
+    pub(crate) fn with_locks(self, locks: Arc<Locks>) -> Self {
+        Self { locks: Some(locks), ..self }
+    }
+
+    /// Proposes the caller's commit or DDL, which is refused if its session has lost a lock.
+    pub(crate) fn propose_for<'a>(&'a self, caller: &'a Caller, command: Command) -> BoxFuture<'a, Result<Outcome>> {
+        match self.locks.as_ref().zip(caller.context().session.as_ref()) {
+            Some((locks, session)) => locks.propose_for(session, command).boxed(),
+            None => propose(&self.node, command),
+        }
+    }
+
     /// Waits for the locks of other sessions, and lets the commit pass those of the caller's.
     pub(super) async fn pass_locks(
         &self,

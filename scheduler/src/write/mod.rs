@@ -217,6 +217,8 @@ pub struct Writer {
     rules: Option<Arc<BTreeMap<String, String>>>,
     /// What each new row must pass.
     policy: Option<Arc<policies::RowPolicy>>,
+    /// Those of this scheduler's sessions.
+    locks: Option<Arc<crate::locks::Locks>>,
     commit_queue: Arc<CommitQueue>,
     in_progress: Arc<abandoned::InProgress>,
     claims: Arc<claims::Claims>,
@@ -254,6 +256,7 @@ impl Writer {
             key_rule: None,
             rules: None,
             policy: None,
+            locks: None,
             commit_queue: Arc::default(),
             in_progress: Arc::default(),
             claims: Arc::default(),

@@ -126,7 +126,10 @@ pub(crate) fn leave_out(command: &mut Command, barred: &BTreeSet<ExecutorId>) {
             | RelayoutChange::Grow { partitions, .. } => partitions,
             _ => return,
         },
-        Command::Named { command, .. } | Command::InRefresh { command, .. } | Command::Owned { command, .. } => {
+        Command::Named { command, .. }
+        | Command::InRefresh { command, .. }
+        | Command::Owned { command, .. }
+        | Command::WithLocks { command, .. } => {
             return leave_out(command, barred);
         }
         _ => return,

@@ -200,7 +200,10 @@ fn stamp_command(state: &ClusterState, command: &mut Command, default_replicas: 
                 *owners = assigned.into_iter().next().unwrap_or_default();
             }
         }
-        Command::Named { command, .. } | Command::InRefresh { command, .. } | Command::Owned { command, .. } => {
+        Command::Named { command, .. }
+        | Command::InRefresh { command, .. }
+        | Command::Owned { command, .. }
+        | Command::WithLocks { command, .. } => {
             stamp_command(state, command, default_replicas);
         }
         Command::CommitDefinitions { definitions, .. } => {

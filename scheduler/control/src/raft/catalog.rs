@@ -87,6 +87,7 @@ impl Need {
             | Command::WithReads { command, .. }
             | Command::Owned { command, .. }
             | Command::WithOutbox { command, .. }
+            | Command::WithLocks { command, .. }
             | Command::CommitGroup { command, .. }
             | Command::InRefresh { command, .. } => Self::of(state, command),
             Command::Streams(change) => match &**change {

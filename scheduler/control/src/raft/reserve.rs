@@ -72,6 +72,7 @@ fn adds_data(command: &Command) -> bool {
         | Command::WithReads { command, .. }
         | Command::Owned { command, .. }
         | Command::WithOutbox { command, .. }
+        | Command::WithLocks { command, .. }
         | Command::CommitGroup { command, .. }
         | Command::InRefresh { command, .. } => adds_data(command),
         Command::CommitWrite { parts, .. } => parts.iter().any(|part| part.rows > 0),

@@ -55,6 +55,9 @@ pub fn in_current_refresh<T: 'static>(work: BoxFuture<'static, T>) -> BoxFuture<
 }
 
 fn fenced(command: Command) -> Command {
+    if let Command::WithLocks { locks, command } = command {
+        return Command::WithLocks { locks, command: Box::new(fenced(*command)) };
+    }
     let is_fenced = matches!(
         command,
         Command::CreateTable(_)
@@ -83,7 +86,9 @@ fn fenced(command: Command) -> Command {
 
 fn is_ddl(command: &Command) -> bool {
     match command {
-        Command::Named { command, .. } | Command::Owned { command, .. } => is_ddl(command),
+        Command::Named { command, .. } | Command::Owned { command, .. } | Command::WithLocks { command, .. } => {
+            is_ddl(command)
+        }
         Command::CreateTable(_)
         | Command::ChangeObjects(_)
         | Command::DropTable { .. }

@@ -43,7 +43,9 @@ impl ClusterState {
             Command::CommitWrite { table, refreshed: None, .. } => {
                 self.tables.get(table).filter(|table| table.load.is_none() && !table.is_hidden()).map(|table| table.id)
             }
-            Command::CommitGroup { command, .. } => self.changes_only_rows_of(command),
+            Command::CommitGroup { command, .. } | Command::WithLocks { command, .. } => {
+                self.changes_only_rows_of(command)
+            }
             _ => None,
         }
     }
@@ -250,6 +252,10 @@ impl ClusterState {
             Command::Counter(change) => self.change_counter(*change),
             Command::Enums(change) => self.change_enum(*change),
             Command::Locks(change) => Ok(self.change_locks(change, now_ms)),
+            Command::WithLocks { locks, command } => {
+                self.locks.check_held(&locks)?;
+                self.execute(*command, now_ms)
+            }
             Command::SetInputIndexes { view, indexes } => {
                 self.set_input_indexes(view, indexes);
                 Ok(Outcome::Done)

@@ -1,5 +1,5 @@
 //! Requests that change the state, and their answers.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ancho_core::{
     alter::ColumnChange,
@@ -433,6 +433,13 @@ pub enum Command {
         dataset: String,
         /// The attempt.
         id: Uuid,
+        /// What to do.
+        command: Box<Command>,
+    },
+    /// A command of a session that holds locks: refused as `Cancelled` unless it still has them all.
+    WithLocks {
+        /// The IDs of their requests.
+        locks: BTreeSet<Uuid>,
         /// What to do.
         command: Box<Command>,
     },

@@ -8,7 +8,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::TableId,
 };
 use serde::{Deserialize, Serialize};
@@ -18,6 +18,12 @@ use super::{ClusterState, Command, Outcome};
 
 /// The locks of the cluster that are held or awaited.
 pub const MAX_LOCKS: usize = 20_000;
+
+/// The refusal of a commit. It is no conflict, since the session must not try again.
+#[must_use]
+pub fn lost_locks() -> Error {
+    Error::new(ErrorKind::Cancelled, "the session has lost its locks; nothing was changed, connect again")
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -183,6 +189,12 @@ impl Locks {
         let all = self.queue.iter().enumerate();
         all.filter(move |(place, lock)| lock.excludes(&waiter.request) && comes_first(*place, lock))
             .map(|(_, lock)| lock)
+    }
+
+    /// Fences a former holder. The ID of a request is never used again, so each of these has been held without a gap.
+    pub(super) fn check_held(&self, ids: &BTreeSet<Uuid>) -> Result<()> {
+        let held = self.queue.iter().filter(|lock| lock.is_granted() && ids.contains(&lock.request.id));
+        if held.count() < ids.len() { Err(lost_locks()) } else { Ok(()) }
     }
 
     fn waiters(&self) -> Vec<usize> {

@@ -59,6 +59,7 @@ impl Command {
             | Self::Owned { command, .. }
             | Self::CommitGroup { command, .. } => command.since(),
             Self::CommitDefinitions { definitions, .. } => definitions.since(),
+            Self::WithLocks { command, .. } => command.since().max(ClusterVersion::V5),
             Self::Undo(UndoChange::PurgeHistory { .. }) => ClusterVersion::V5,
             Self::ChangeObjects(change) if matches!(**change, ObjectChange::ExchangeTables { .. }) => {
                 ClusterVersion::V5

@@ -63,6 +63,8 @@ pub(super) struct State {
     pub connection: Option<u64>,
     /// It has more than settings, such as temporary tables, so a cookie cannot restore it.
     pub has_resources: bool,
+    /// It has ended while it held advisory locks.
+    pub has_lost_locks: bool,
     /// There was no room for it, so a change would be lost.
     pub refused: bool,
     /// Set on the PostgreSQL port.
@@ -94,6 +96,7 @@ impl Session {
             last_used: Instant::now(),
             connection: None,
             has_resources: false,
+            has_lost_locks: false,
             refused: false,
             activity: None,
             continuity: Continuity::default(),
@@ -128,6 +131,16 @@ impl Session {
 
     pub(crate) fn termination(&self) -> Option<&Error> {
         self.0.terminated.get()
+    }
+
+    /// Notes that its end releases locks, on which a commit that is still to come may rely.
+    pub fn lose_locks(&self) {
+        self.state().has_lost_locks = true;
+    }
+
+    #[must_use]
+    pub fn has_lost_locks(&self) -> bool {
+        self.state().has_lost_locks
     }
 
     /// What it is doing, if it is a connection to the PostgreSQL port.

@@ -99,6 +99,12 @@ impl Groups {
         draws: Option<Arc<Draws>>,
         caller: &Caller,
     ) -> Option<Result<u64>> {
+        // A group's commit names no member's locks.
+        if let Some(session) = &caller.context().session
+            && !runner.engine.locks.held_by(session).is_ok_and(|held| held.is_empty())
+        {
+            return None;
+        }
         let (count, bytes) = (rows.num_rows() as u64, encoded_bytes(&rows));
         let (left, (sender, mut receiver)) = (CancellationToken::new(), oneshot::channel());
         let insert = Insert {

@@ -4,13 +4,10 @@ mod places;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_control::{
-    raft::submit::propose,
-    state::{
-        ClusterState, Command, EnumType, TableName,
-        definitions::Step,
-        functions::{Function, FunctionChange, Signature, no_function},
-    },
+use ancho_control::state::{
+    ClusterState, Command, EnumType, TableName,
+    definitions::Step,
+    functions::{Function, FunctionChange, Signature, no_function},
 };
 use ancho_core::{
     dialect::SqlDialect,
@@ -102,7 +99,7 @@ impl FunctionStatement {
             if caller.may_repeat() {
                 command = Command::Named { request: asked_by(caller, 0), command: Box::new(command) };
             }
-            propose(engine.node(), command).await.map(|_| 0)
+            engine.writer().propose_for(caller, command).await.map(|_| 0)
         })
     }
 }

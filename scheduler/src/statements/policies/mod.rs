@@ -4,13 +4,10 @@ pub(super) mod parse;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_control::{
-    raft::submit::propose,
-    state::{
-        ClusterState, Command, DropBehavior, EVERYONE, TableName,
-        definitions::Step,
-        policies::{Policy, PolicyAction, PolicyChange, PolicyCommand, RowCondition},
-    },
+use ancho_control::state::{
+    ClusterState, Command, DropBehavior, EVERYONE, TableName,
+    definitions::Step,
+    policies::{Policy, PolicyAction, PolicyChange, PolicyCommand, RowCondition},
 };
 use ancho_core::error::{Condition, Error, Result};
 use ancho_frontend::caller::Caller;
@@ -150,7 +147,7 @@ impl StatementContext {
             if caller.may_repeat() {
                 command = Command::Named { request: asked_by(caller, 0), command: Box::new(command) };
             }
-            propose(self.node(), command).await.map(drop)
+            self.writer().propose_for(caller, command).await.map(drop)
         })
     }
 

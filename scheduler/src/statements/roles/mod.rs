@@ -4,13 +4,10 @@ pub(crate) mod parse;
 
 use std::collections::BTreeSet;
 
-use ancho_control::{
-    raft::submit::propose,
-    state::{
-        ClusterState, Command, Update, UserChange,
-        definitions::Step,
-        roles::{AccessChange, check_role_name},
-    },
+use ancho_control::state::{
+    ClusterState, Command, Update, UserChange,
+    definitions::Step,
+    roles::{AccessChange, check_role_name},
 };
 use ancho_core::{
     error::{Condition, Error, Result},
@@ -167,7 +164,7 @@ impl StatementContext {
         if caller.may_repeat() {
             command = Command::Named { request: asked_by(caller, 0), command: Box::new(command) };
         }
-        propose(self.node(), command).await.map(drop)
+        self.writer().propose_for(caller, command).await.map(drop)
     }
 }
 

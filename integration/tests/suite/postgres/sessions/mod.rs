@@ -214,7 +214,10 @@ fn explain_gives_json_with_estimates() {
 }
 
 mod full {
-    use ancho_integration::{cluster::processes::ProcessBuilder, ports::free_port};
+    use ancho_integration::{
+        cluster::processes::{ProcessBuilder, Processes},
+        ports::free_port,
+    };
 
     use super::*;
 
@@ -242,20 +245,72 @@ mod full {
         run(async move { compare_sessions(&script.join("\n")).await });
     }
 
+    /// With the URLs of their PostgreSQL ports.
+    async fn three_schedulers() -> Result<(Processes, Vec<String>)> {
+        let mut cluster = ProcessBuilder::default().schedulers(3).executors(1).start().await?;
+        let mut urls = Vec::new();
+        for scheduler in 0..3 {
+            let port = free_port()?.to_string();
+            cluster.stop_scheduler(scheduler).await?;
+            cluster.set_scheduler_flag(scheduler, "--postgres-port", Some(&port));
+            cluster.start_scheduler(scheduler)?;
+            cluster.wait_scheduler_ready(scheduler).await?;
+            urls.push(format!("postgresql://ancho@127.0.0.1:{port}/ancho"));
+        }
+        Ok((cluster, urls))
+    }
+
+    /// Each holder appends the next number. The isolation level would let two of them append the same.
+    #[test]
+    fn no_two_holders_of_a_lock_both_commit() {
+        const NEXT: &str = "INSERT INTO c SELECT coalesce(max(n), 0) + 1 FROM c";
+        const LOCKS: [&str; 3] =
+            ["SELECT pg_advisory_xact_lock(78)", "LOCK TABLE c IN EXCLUSIVE MODE", "SELECT pg_advisory_lock(78)"];
+        run(async {
+            let _turn = turns::shared().await?;
+            let (mut cluster, urls) = three_schedulers().await?;
+            rows(&connect(&urls[0]).await?, "CREATE TABLE c (n INT)").await?;
+            let rounds = [false, false, true].into_iter().flat_map(|is_killed| LOCKS.map(|lock| (lock, is_killed)));
+            for (round, (lock, is_killed)) in rounds.enumerate() {
+                // The leader fails too, in some rounds.
+                let failing = (cluster.wait_leader(LIMIT).await? + usize::from(round % 4 != 3)) % 3;
+                let (former, next) = (connect(&urls[failing]).await?, connect(&urls[(failing + 1) % 3]).await?);
+                let append = format!("BEGIN ISOLATION LEVEL READ COMMITTED; {lock}; {NEXT}");
+                rows(&former, &append).await?;
+                cluster.pause_scheduler(failing, true)?;
+                let late = start(&Arc::new(former), "COMMIT");
+                if is_killed {
+                    cluster.kill_scheduler(failing)?;
+                }
+                // A statement may fail during an election.
+                let (next, append) = (&next, &append);
+                wait_until("the next holder has written", 4 * LIMIT, || async move {
+                    rows(next, "ROLLBACK").await?;
+                    Ok(rows(next, append).await.ok())
+                })
+                .await?;
+                rows(next, "COMMIT; SELECT pg_advisory_unlock_all()").await?;
+                if is_killed {
+                    cluster.start_scheduler(failing)?;
+                } else {
+                    cluster.pause_scheduler(failing, false)?;
+                }
+                ensure!(late.await? != "[]", "{lock}: the former holder has committed");
+                cluster.wait_scheduler_ready(failing).await?;
+                // A commit that comes even later shows in the next round.
+                let (resumed, count) = (connect(&urls[failing]).await?, round + 1);
+                let counts = "SELECT count(*), count(DISTINCT n) FROM c";
+                wait_for(&resumed, counts, &format!("{count}|{count}")).await.context(lock)?;
+            }
+            cluster.stop().await
+        });
+    }
+
     #[test]
     fn a_scheduler_that_is_killed_or_paused_loses_its_locks() {
         run(async {
             let _turn = turns::shared().await?;
-            let mut cluster = ProcessBuilder::default().schedulers(3).executors(1).start().await?;
-            let mut urls = Vec::new();
-            for scheduler in 0..3 {
-                let port = free_port()?.to_string();
-                cluster.stop_scheduler(scheduler).await?;
-                cluster.set_scheduler_flag(scheduler, "--postgres-port", Some(&port));
-                cluster.start_scheduler(scheduler)?;
-                cluster.wait_scheduler_ready(scheduler).await?;
-                urls.push(format!("postgresql://ancho@127.0.0.1:{port}/ancho"));
-            }
+            let (mut cluster, urls) = three_schedulers().await?;
             let leader = cluster.wait_leader(LIMIT).await?;
             let [second, third] = [(leader + 1) % 3, (leader + 2) % 3];
             let (killed, paused) = (connect(&urls[leader]).await?, Arc::new(connect(&urls[second]).await?));

@@ -1,5 +1,8 @@
 //! Commits of transactions: all tables or none.
+use uuid::Uuid;
+
 use super::*;
+use crate::state::locks::{LockChange, LockMode, LockRequest, LockTarget};
 
 fn part(cluster: &Cluster, table: TableId, number: usize, rows: u64) -> TransactionPart {
     TransactionPart { table, write_id: WriteId::new(), staged: cluster.part(table, number, rows), schema_version: 0 }
@@ -56,6 +59,41 @@ fn all_tables_change_together_or_none() {
     let others = [part(&cluster, t, 0, 1)];
     assert_eq!(cluster.ok(commit(&others, "r")), Outcome::Repeated { rows: 9 });
     assert_eq!((of(&cluster, t), of(&cluster, u)), ((5, 1), (4, 1)));
+}
+
+#[test]
+fn only_the_current_holder_of_a_lock_commits() {
+    let mut cluster = Cluster::with_executors(&["a"]);
+    let t = cluster.create(new_table("t", 1, &["a"]));
+    let acquire = |cluster: &mut Cluster, scheduler: u64, target: LockTarget| {
+        let (id, session, mode) = (Uuid::new_v4(), Uuid::from_u128(scheduler.into()), LockMode::Exclusive);
+        let request = LockRequest { id, scheduler, session, process_id: 0, target, mode };
+        cluster.ok(Command::Locks(LockChange::Acquire { request, waits: true }));
+        id
+    };
+    let under = |locks: &[Uuid], command: Command| Command::WithLocks {
+        locks: locks.iter().copied().collect(),
+        command: Box::new(command),
+    };
+    let insert = |cluster: &Cluster| commit(&[part(cluster, t, 0, 1)], &Uuid::new_v4().to_string());
+    let key = LockTarget::Key(78);
+    let (first, second) = (acquire(&mut cluster, 1, key), acquire(&mut cluster, 2, key));
+    assert_eq!(cluster.refused(under(&[second], insert(&cluster))).kind, ErrorKind::Cancelled, "it still waits");
+    assert!(matches!(cluster.ok(under(&[first], insert(&cluster))), Outcome::Committed { .. }));
+
+    let renewed = cluster.0.locks().leases()[&1];
+    cluster.ok(Command::Locks(LockChange::Expire { scheduler: 1, renewed }));
+    assert_eq!(cluster.refused(under(&[first], insert(&cluster))).kind, ErrorKind::Cancelled);
+    assert!(matches!(cluster.ok(under(&[second], insert(&cluster))), Outcome::Committed { .. }));
+    cluster.ok(Command::Locks(LockChange::Release { ids: [second].into() }));
+
+    // It does not help that nobody has the lock now, nor that the session has taken it again.
+    let drop_table = Command::DropTable { name: TableName::public("t"), if_exists: false };
+    assert_eq!(cluster.refused(under(&[first], drop_table)).kind, ErrorKind::Cancelled);
+    let again = acquire(&mut cluster, 1, key);
+    let single = write(t, WriteId::new(), vec![cluster.part(t, 0, 1)]);
+    assert_eq!(cluster.refused(under(&[first, again], single)).kind, ErrorKind::Cancelled);
+    assert_eq!(cluster.0.tables[&t].rows(), 2);
 }
 
 #[test]

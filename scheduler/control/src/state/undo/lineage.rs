@@ -171,6 +171,7 @@ impl ClusterState {
             | Command::WithPositions { command, .. }
             | Command::WithReads { command, .. }
             | Command::WithOutbox { command, .. }
+            | Command::WithLocks { command, .. }
             | Command::InRefresh { command, .. } => self.keeps_names(command),
             _ => false,
         }

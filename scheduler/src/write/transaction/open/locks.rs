@@ -90,7 +90,10 @@ impl Inner {
 
     /// As in PostgreSQL, a failure releases the locks that no savepoint brings back. That ends a deadlock.
     pub(super) fn release_after_failure(&mut self) {
-        self.locks.grants.truncate(self.savepoints.last().map_or(0, |savepoint| savepoint.locks));
+        // A commit that has begun relies on them.
+        if !self.is_committing {
+            self.locks.grants.truncate(self.savepoints.last().map_or(0, |savepoint| savepoint.locks));
+        }
     }
 }
 
