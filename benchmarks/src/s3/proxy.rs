@@ -39,6 +39,8 @@ pub enum Fault {
     LosesAnswers(usize),
     /// It answers everything with this status.
     Answers(u16),
+    /// It answers everything with 404 and this body.
+    NotFound(&'static str),
     /// It answers every second conditional write with this status, without making it.
     Stumbles(u16),
     /// It says with this status that a condition does not hold.
@@ -51,6 +53,13 @@ pub enum Fault {
     HidesVersions,
     /// It answers so many conditional reads. Later ones wait until another fault is set.
     HoldsReadsAfter(usize),
+}
+
+impl Fault {
+    /// As a reverse proxy answers while the store behind it restarts.
+    pub const NO_ROUTE: Self = Self::NotFound("404 page not found\n");
+    /// As a store that has lost its objects.
+    pub const NO_SUCH_KEY: Self = Self::NotFound("<Error><Code>NoSuchKey</Code></Error>");
 }
 
 /// The proxy. Ends when dropped.
@@ -308,6 +317,8 @@ impl Shared {
             Fault::Slow(time) => tokio::time::sleep(time).await,
             Fault::RefusesConditions if conditional => return say(client, 501).await,
             Fault::Answers(status) => return say(client, status).await,
+            Fault::NotFound(_) if head.starts_with("HEAD ") => return say(client, 404).await,
+            Fault::NotFound(text) => return say_why(client, 404, text).await,
             Fault::Stumbles(status) if conditional && count() % 2 == 0 => return say(client, status).await,
             Fault::ForbidsWritesAfter(writes) if is_write && count() >= writes => return say(client, 403).await,
             Fault::HalvesUploads => body.truncate(length / 2),
@@ -386,7 +397,13 @@ fn tells_its_end(answer: &str) -> bool {
 
 /// Answers in the server's place.
 async fn say(client: &mut TcpStream, status: u16) -> anyhow::Result<Connection> {
-    let answer = format!("HTTP/1.1 {status} Fault\r\nETag: \"lie\"\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+    say_why(client, status, "").await
+}
+
+/// The same with a body.
+async fn say_why(client: &mut TcpStream, status: u16, body: &str) -> anyhow::Result<Connection> {
+    let headers = format!("ETag: \"lie\"\r\nContent-Length: {}\r\nConnection: close", body.len());
+    let answer = format!("HTTP/1.1 {status} Fault\r\n{headers}\r\n\r\n{body}");
     client.write_all(answer.as_bytes()).await?;
     Ok(Connection::Closed)
 }

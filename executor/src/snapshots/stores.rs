@@ -57,10 +57,14 @@ impl Stores {
         let store = self.get(&at.location).map_err(|error| io::Error::other(error.message))?;
         let request = async move {
             let read = async {
-                match range {
+                let read = match range {
                     Some(range) => read_range(&store, &key, range).await,
                     None => store.read(&key).await.map_err(as_io),
+                };
+                if read.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
+                    store.check_mounted().await.map_err(as_io)?;
                 }
+                read
             };
             let late =
                 |_| io::Error::new(io::ErrorKind::TimedOut, format!("{} did not answer in {limit:?}", store.place()));

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 use ancho_control::state::{ClusterState, Table};
 use ancho_core::{
     cold_tier::{ColdLocation, ColdSettings, PROBES_FOLDER},
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     snapshot::SnapshotStore,
     table_options::TableOptions,
 };
@@ -58,10 +58,7 @@ fn location_of(params: &BTreeMap<String, String>) -> Option<ColdLocation> {
 
 async fn exercise(store: &SnapshotStore) -> Result<()> {
     let key = format!("{PROBES_FOLDER}/{}", Uuid::new_v4());
-    store.write(&key, Bytes::from_static(CONTENT)).await.map_err(|error| match error.kind {
-        ErrorKind::NotFound => Error::invalid(format!("{}: the bucket does not exist", store.place())),
-        _ => error,
-    })?;
+    store.write(&key, Bytes::from_static(CONTENT)).await?;
     let (read, listed) = (store.read(&key).await, store.list(PROBES_FOLDER).await);
     let removed = store.remove(&key).await;
     if read? != CONTENT || !listed?.iter().any(|object| object.key == key) {

@@ -10,7 +10,8 @@ mod tests;
 use std::collections::HashSet;
 
 use ancho_core::{
-    error::{Error, Result, StoreResponse, store_kind},
+    error::{Error, ErrorKind, Result, StoreResponse, store_kind},
+    object_stores::head,
     parameters::FILE_EXTENSION,
     source::{Format, Location, ReadOptions},
 };
@@ -61,9 +62,9 @@ impl Listing<'_> {
     /// A single file is read whatever its extension is.
     async fn file(&self, path: &str) -> Result<Vec<ObjectMeta>> {
         let path = parse(path).map_err(|e| self.failed(&e))?;
-        match self.store.head(&path).await {
+        match head(self.store, &path).await {
             Ok(file) => self.named(file).await,
-            Err(object_store::Error::NotFound { .. }) => {
+            Err(error) if store_kind(&error) == ErrorKind::NotFound => {
                 Err(Error::not_found(format!("{} is no file; check the path, and end a directory with `/`", self.from)))
             }
             Err(error) => Err(self.failed(&error)),

@@ -3,10 +3,10 @@ use std::sync::Arc;
 
 use ancho_core::{
     error::{Error, Result},
-    object_stores::{SourceFile, open_store, store_error},
+    object_stores::{SourceFile, head, open_store, store_error},
     source::remote::{Remote, lake},
 };
-use object_store::{ObjectStore, ObjectStoreExt, path::Path};
+use object_store::{ObjectStore, path::Path};
 use parking_lot::Mutex;
 
 const MAX_CLIENTS: usize = 32;
@@ -59,7 +59,7 @@ impl Storage {
     }
 
     pub async fn file(&self, location: &str) -> Result<SourceFile> {
-        let found = self.store.head(&self.key(location)?).await;
+        let found = head(self.store.as_ref(), &self.key(location)?).await;
         let meta = found.map_err(|error| store_error(&format!("{location} cannot be read"), &error))?;
         Ok(SourceFile::new(Arc::clone(&self.store), meta, location.to_owned()))
     }

@@ -146,7 +146,8 @@ fn n05_a_store_that_fails_is_not_an_empty_one() {
         for (fault, told) in [
             (Fault::Answers(403), "is not allowed"),
             (Fault::Slow(PATIENCE), "waits to be restored"),
-            (Fault::Answers(404), "is lost"),
+            (Fault::NO_ROUTE, "is tried again"),
+            (Fault::NO_SUCH_KEY, "is lost"),
             (Fault::Answers(503), "is tried again"),
         ] {
             proxy.set(fault);

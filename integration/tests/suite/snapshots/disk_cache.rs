@@ -310,7 +310,8 @@ mod full {
             let local = load(&client, "kept", 1, " WITH (durability = 'local')").await?;
             wait_for_files(&cluster, 0, 1).await?;
             let impatient = client.with_server_deadline(std::time::Duration::from_secs(3));
-            for fault in [Fault::Down, Fault::Answers(503), Fault::Slow(PATIENCE)] {
+            let no_bucket = Fault::NotFound("<Error><Code>NoSuchBucket</Code></Error>");
+            for fault in [Fault::Down, Fault::Answers(503), Fault::NO_ROUTE, no_bucket, Fault::Slow(PATIENCE)] {
                 proxy.set(fault);
                 let error =
                     impatient.query("SELECT max(s) FROM evicted WHERE k % 2 = 0").await.err().context("an error")?;

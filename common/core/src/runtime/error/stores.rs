@@ -5,13 +5,17 @@ use object_store::Error as Cause;
 
 use super::{ErrorKind, StoreResponse, causes};
 
-/// `Unavailable` only if the store may answer differently next time.
+/// `Unavailable` only if the store may answer differently next time, and `NotFound` only if it says itself that the object is
+/// missing.
 #[must_use]
 pub fn store_kind(error: &Cause) -> ErrorKind {
     // The errors of a connection are I/O errors too, but of other kinds.
     let io = causes(error).find_map(|cause| cause.downcast_ref::<io::Error>());
+    let response = StoreResponse::of(error);
     match (error, io.map(io::Error::kind)) {
-        (Cause::NotFound { .. }, _) => ErrorKind::NotFound,
+        (Cause::NotFound { .. }, _) if response.as_ref().is_none_or(StoreResponse::is_missing_key) => {
+            ErrorKind::NotFound
+        }
         (Cause::NotSupported { .. } | Cause::NotImplemented { .. }, _) => ErrorKind::Unsupported,
         (
             Cause::PermissionDenied { .. }
@@ -25,7 +29,7 @@ pub fn store_kind(error: &Cause) -> ErrorKind {
             Some(io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::NotADirectory),
         ) => ErrorKind::Invalid,
         (_, Some(io::ErrorKind::StorageFull)) => ErrorKind::Exhausted,
-        _ => StoreResponse::of(error).as_ref().map_or(ErrorKind::Unavailable, response_kind),
+        _ => response.as_ref().map_or(ErrorKind::Unavailable, response_kind),
     }
 }
 

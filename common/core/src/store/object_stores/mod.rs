@@ -4,6 +4,7 @@ mod aws;
 mod conditional;
 mod counted;
 mod errors;
+mod head;
 #[cfg(test)]
 mod mock_tests;
 mod new_file;
@@ -37,6 +38,7 @@ pub use self::{
 pub(crate) use self::{counted::Counted, s3::bucket_builder, single_deletes::with_single_deletes};
 pub use self::{
     errors::store_error,
+    head::head,
     new_file::NewFile,
     source_file::SourceFile,
     sqs::{Queue, QueueMessage},

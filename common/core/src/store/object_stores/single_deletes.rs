@@ -16,6 +16,7 @@ use object_store::{
 use tokio::sync::OnceCell;
 
 use super::{Counted, NetworkConnector};
+use crate::runtime::error::StoreResponse;
 
 /// How servers answer a request that they do not know.
 const NOT_SUPPORTED: [StatusCode; 3] =
@@ -70,8 +71,13 @@ struct Service {
 }
 
 impl Service {
-    async fn delete(&self, escaped_key: &str) -> Result<HttpResponse, HttpError> {
-        self.http.execute(self.signer.delete_request(&unescape(escaped_key)).await?).await
+    /// Returns the response unless the object is gone.
+    async fn delete(&self, escaped_key: &str) -> Result<Option<HttpResponse>, HttpError> {
+        let request = self.signer.delete_request(&unescape(escaped_key)).await?;
+        let (parts, body) = self.http.execute(request).await?.into_parts();
+        let body = body.bytes().await?;
+        let is_gone = parts.status.is_success() || StoreResponse::new(parts.status.as_u16(), &body).is_missing_key();
+        Ok((!is_gone).then(|| HttpResponse::from_parts(parts, body.into())))
     }
 }
 
@@ -88,9 +94,8 @@ impl HttpService for Service {
         let document = String::from_utf8_lossy(&body);
         let keys: Vec<&str> = document.split("<Key>").filter_map(|rest| Some(rest.split_once("</Key>")?.0)).collect();
         for some in keys.chunks(AT_ONCE) {
-            let responses = try_join_all(some.iter().map(|key| self.delete(key))).await?;
-            let is_refusal = |status: StatusCode| !status.is_success() && status != StatusCode::NOT_FOUND;
-            if let Some(refusal) = responses.into_iter().find(|response| is_refusal(response.status())) {
+            let refusals = try_join_all(some.iter().map(|key| self.delete(key))).await?;
+            if let Some(refusal) = refusals.into_iter().flatten().next() {
                 return Ok(refusal);
             }
         }

@@ -17,7 +17,7 @@ use object_store::{GetOptions, GetResultPayload, ObjectMeta, ObjectStore};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::store_error;
-use crate::runtime::error::{Error, FileFault, Result};
+use crate::runtime::error::{Error, ErrorKind, FileFault, Result, store_kind};
 
 /// Most bytes of one request.
 const PIECE: u64 = 4 << 20;
@@ -116,7 +116,8 @@ impl SourceFile {
     async fn start_of(&self, range: Range<u64>) -> Result<Bytes> {
         let Listed { store, meta, name } = &*self.0;
         let unreadable = |error: object_store::Error| match error {
-            object_store::Error::Precondition { .. } | object_store::Error::NotFound { .. } => self.changed(),
+            object_store::Error::Precondition { .. } => self.changed(),
+            error if store_kind(&error) == ErrorKind::NotFound => self.changed(),
             error => store_error(&format!("{name} cannot be read"), &error),
         };
         let piece = range.start..range.end.min(range.start + PIECE);

@@ -42,6 +42,10 @@ impl Folder {
         self.root.join(key)
     }
 
+    pub(super) fn is_empty(&self) -> io::Result<bool> {
+        Ok(unless_missing(fs::read_dir(&self.root))?.is_none_or(|mut entries| entries.next().is_none()))
+    }
+
     pub(super) fn read(&self, key: &str) -> io::Result<Bytes> {
         fs::read(self.path(key)).map(Bytes::from)
     }

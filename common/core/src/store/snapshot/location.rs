@@ -179,8 +179,11 @@ mod tests {
     async fn store(answer: impl Fn(&Request) -> StatusCode + Clone + Send + Sync + 'static) -> SnapshotStore {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
-        let routes: Router =
-            Router::new().fallback(move |request: Request| async move { (answer(&request), [("etag", "\"1\"")]) });
+        let routes: Router = Router::new().fallback(move |request: Request| async move {
+            let status = answer(&request);
+            let is_missing = status == StatusCode::NOT_FOUND && request.uri().path().ends_with("gone");
+            (status, [("etag", "\"1\"")], if is_missing { "<Error><Code>NoSuchKey</Code></Error>" } else { "" })
+        });
         tokio::spawn(axum::serve(listener, routes).into_future());
         // Any variable that is set will do as a secret.
         let params = [("s3_endpoint", endpoint.as_str()), ("s3_key", "key"), ("s3_secret", "${env:PATH}")];
@@ -238,12 +241,16 @@ mod tests {
             if path.ends_with("locked") || !query.contains("X-Amz-Signature=") {
                 return StatusCode::FORBIDDEN;
             }
+            if path.ends_with("unrouted") {
+                return StatusCode::NOT_FOUND;
+            }
             seen.lock().push(path.to_owned());
             if path.ends_with("gone") { StatusCode::NOT_FOUND } else { StatusCode::NO_CONTENT }
         })
         .await;
         store.remove("a&b").await.unwrap();
         store.remove("gone").await.unwrap();
+        assert!(store.remove("unrouted").await.unwrap_err().message.contains("404"));
         assert!(store.remove("locked").await.unwrap_err().message.contains("403"));
         assert_eq!(*deleted.lock(), ["/bucket/p/a%26b", "/bucket/p/gone"]);
 

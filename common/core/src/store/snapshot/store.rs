@@ -1,5 +1,7 @@
 //! The objects of a location. On S3 by the store's own conditional writes; in a folder see `folder`.
 mod bulk;
+#[cfg(test)]
+mod mock_tests;
 mod packed;
 
 use std::{fs::File, future::Future, ops::Range, os::unix::fs::FileExt, path::PathBuf, sync::Arc};
@@ -14,7 +16,10 @@ use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 
 use super::{folder::Folder, pack, set::StoredObject};
-use crate::runtime::error::{Error, ErrorKind, Result, StoreResponse, store_kind};
+use crate::{
+    runtime::error::{Error, ErrorKind, Result, StoreResponse, store_kind},
+    store::object_stores::head,
+};
 
 /// Files are uploaded in parts of so many bytes.
 const PART_BYTES: u64 = 8 << 20;
@@ -259,7 +264,7 @@ impl SnapshotStore {
             Backend::Folder(folder) => self.on_disk(folder, key, |folder, key| folder.look(key)).await,
             Backend::Bucket { store, prefix } => {
                 let meta = async {
-                    match store.head(&self.path(key)?).await {
+                    match head(store.as_ref(), &self.path(key)?).await {
                         // Only an answer with a body says why.
                         Err(StoreError::PermissionDenied { .. }) => Ok(store.get(&self.path(key)?).await?.meta),
                         meta => meta,
@@ -269,6 +274,19 @@ impl SnapshotStore {
             }
         };
         missing_is_none(found)
+    }
+
+    /// For a location that is known to hold objects. A directory lacks them all while its volume is not mounted, which says as
+    /// little about one of them as a missing bucket does.
+    ///
+    /// # Errors
+    /// `Unavailable` if it is a directory that is missing or empty.
+    pub async fn check_mounted(&self) -> Result<()> {
+        let Backend::Folder(folder) = &self.backend else { return Ok(()) };
+        if self.on_disk(folder, ".", |folder, _| folder.is_empty()).await? {
+            return Err(Error::unavailable(format!("{} is missing or empty; is its volume mounted?", self.place)));
+        }
+        Ok(())
     }
 
     /// The store's clock, milliseconds since 1970, read off an object that is written into a folder for that.
@@ -371,6 +389,10 @@ impl SnapshotStore {
                     async { store.put_opts(&self.path(key)?, PutPayload::from_bytes(bytes), mode.into()).await };
                 match written.await {
                     Ok(_) => Ok(Conditional::Written),
+                    // The library takes any 404 of S3 for a condition that does not hold.
+                    Err(error) if StoreResponse::of(&error).is_some_and(|r| r.status == 404 && !r.is_missing_key()) => {
+                        Err(self.failed("writing", key, error))
+                    }
                     // Stores say it with 409, 412 or 304.
                     Err(
                         StoreError::AlreadyExists { .. }
@@ -400,6 +422,9 @@ impl SnapshotStore {
             _ if code == Some("RequestTimeTooSkewed") => Error::unavailable(format!(
                 "{what}: this machine's clock is too far off the store's; set it, and try again"
             )),
+            ErrorKind::Invalid if response.as_ref().is_some_and(StoreResponse::is_missing_bucket) => {
+                Error::invalid(format!("{what}: the bucket does not exist"))
+            }
             ErrorKind::Invalid if denied => {
                 Error::invalid(format!("{what} is not allowed with these credentials: {error}"))
             }

@@ -7,6 +7,8 @@ use crate::runtime::error::causes;
 pub(in crate::runtime::error) const ANSWER: &str = "Server returned non-2xx status code: ";
 /// How it starts for a redirect without a target, which is how S3 answers in the wrong region.
 const BARE_REDIRECT: &str = "Received redirect without LOCATION";
+/// The codes of a missing object: in S3 and Google Cloud Storage, in Azure, and in its hierarchical namespaces.
+const MISSING_KEY: [&str; 3] = ["NoSuchKey", "BlobNotFound", "PathNotFound"];
 
 /// An error response of an object store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,6 +20,11 @@ pub struct StoreResponse {
 }
 
 impl StoreResponse {
+    /// Of a response that has not become an error yet.
+    pub(crate) fn new(status: u16, body: &[u8]) -> Self {
+        Self { status, text: format!("{status}: {}", String::from_utf8_lossy(body)) }
+    }
+
     /// The response that caused an error, if the store sent one. The outer messages name the object and are not searched.
     #[must_use]
     pub fn of(error: &object_store::Error) -> Option<Self> {
@@ -37,10 +44,29 @@ impl StoreResponse {
         self.element("Code")
     }
 
-    /// Whether the request is wrong, so that repeating it cannot help. 408 and 429 ask for patience.
+    /// Whether the store itself says that it has no such object. The response to a `HEAD` never does, since it has no body.
+    #[must_use]
+    pub fn is_missing_key(&self) -> bool {
+        // OneLake answers in JSON.
+        let is_named = |code: &&str| self.code() == Some(*code) || self.text.contains(&format!(r#""code":"{code}""#));
+        self.status == 404 && MISSING_KEY.iter().any(is_named)
+    }
+
+    /// Whether the bucket or container does not exist.
+    #[must_use]
+    pub fn is_missing_bucket(&self) -> bool {
+        matches!(self.code(), Some("NoSuchBucket" | "ContainerNotFound"))
+    }
+
+    /// Whether the request is wrong, so that repeating it cannot help. 408 and 429 ask for patience, and a 404 without a code
+    /// is how a proxy answers while the store behind it restarts.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
-        self.is_wrong_region() || ((400..500).contains(&self.status) && ![408, 429].contains(&self.status))
+        match self.status {
+            404 => self.code().is_some() || self.is_missing_key(),
+            408 | 429 => false,
+            status => (400..500).contains(&status) || self.is_wrong_region(),
+        }
     }
 
     /// Whether the bucket is in another region than the request was made for.
@@ -122,6 +148,7 @@ mod tests {
             (Some(("301 Moved Permanently", "")), Some((moved, true))),
             (Some(("400 Bad Request", region)), Some((named, true))),
             (Some(("404 Not Found", missing)), Some(("404 NoSuchBucket: It does not exist", true))),
+            (Some(("404 Not Found", "no route")), Some(("404 Not Found: no route", false))),
             (Some(("403 Forbidden", "")), Some(("403 Forbidden", true))),
             (Some(("403 Forbidden", skewed)), Some(("403 RequestTimeTooSkewed", true))),
             (Some(("429 Too Many Requests", "")), Some(("429 Too Many Requests", false))),
