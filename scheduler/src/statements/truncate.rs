@@ -9,7 +9,7 @@ use super::{constraints::alter::restart_command, dml::Change};
 use crate::context::StatementContext;
 
 /// The other tables whose foreign keys lead to these.
-fn referencing(state: &ClusterState, mut reached: Vec<TableName>) -> Vec<TableName> {
+pub(super) fn referencing(state: &ClusterState, mut reached: Vec<TableName>) -> Vec<TableName> {
     let named = reached.len();
     while let Some(table) = state.listed().find(|table| {
         !reached.contains(&table.name)

@@ -57,7 +57,11 @@ impl StatementContext {
         sql: &'a str,
         caller: &'a Caller,
     ) -> futures::future::BoxFuture<'a, Result<u64>> {
-        Box::pin(async move { self.for_request(&self.request).changed(&Text::new(sql), None, caller).await })
+        Box::pin(async move {
+            let (nested, sql) = (self.for_request(&self.request), Text::new(sql));
+            nested.await_table_locks(&sql, false).await?;
+            nested.changed(&sql, None, caller).await
+        })
     }
 
     async fn changed(&self, sql: &Text, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {

@@ -18,7 +18,7 @@ use ancho_core::{
 };
 use futures::FutureExt;
 
-use super::{Scope, Taken};
+use super::{Scope, Taken, reached::reached};
 use crate::{context::StatementContext, locks::owner, permit::Need, statements::dml};
 
 /// The table of this name, or those that the view of this name reads.
@@ -60,7 +60,7 @@ fn implied(need: &Need, verb: Verb, strongest: LockMode) -> Option<(&TableName, 
         Need::Table(Privilege::Select, name) | Need::Read(name) => Some((name, LockMode::AccessShare)),
         // An index.
         Need::Table(Privilege::Alter, name) if verb == Verb::Create => Some((name, LockMode::Share)),
-        Need::Table(_, name) | Need::Write(_, name, _) => Some((name, strongest)),
+        Need::Table(_, name) | Need::Write(_, name, _) | Need::Policies(name) => Some((name, strongest)),
         _ => None,
     }
 }
@@ -130,12 +130,10 @@ impl StatementContext {
         for text in parts.iter().map(|part| &part.sql).chain(parts.is_empty().then_some(sql)) {
             let statement = self.parse(text, state)?;
             self.authorize(&statement, state)?;
-            for need in Self::needs_of(&statement, state)? {
-                if let Need::DropSchema(schema) = &need {
-                    let dropped = state.listed().filter(|table| table.name.schema == *schema);
-                    modes.extend(dropped.map(|table| (table.id, LockMode::AccessExclusive)));
-                }
-                let Some((name, mode)) = implied(&need, sql.verb(), strongest) else { continue };
+            let needs = Self::needs_of(&statement, state)?;
+            let named = needs.iter().filter_map(|need| implied(need, sql.verb(), strongest));
+            let (others, their_mode) = reached(&statement, state, &self.access(state)?);
+            for (name, mode) in named.chain(others.iter().map(|name| (name, their_mode))) {
                 // Changing a view leaves its tables alone.
                 if mode == LockMode::AccessShare || state.view(name).is_none() {
                     for table in tables_of(state, name)? {

@@ -2,9 +2,10 @@
 //!
 //! * `advisory` – `pg_advisory_lock` and its family
 //! * `tables` – `LOCK TABLE`
-//! * `implied` – the waits of other statements for it
+//! * `implied` – the waits of other statements for it; `reached`: the tables that they use without naming them
 pub(super) mod advisory;
 mod implied;
+mod reached;
 pub(crate) mod tables;
 
 use ancho_core::error::{Error, Result};

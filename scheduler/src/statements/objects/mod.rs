@@ -6,8 +6,11 @@ pub(crate) mod functions;
 mod parse;
 mod sequences;
 
+use std::collections::BTreeSet;
+
 use ancho_control::state::{
-    ClusterState, Command, MAX_COMMENT_BYTES, Owned, Privilege, TableName, definitions::Step, roles::AccessChange,
+    Access, ClusterState, Command, MAX_COMMENT_BYTES, Owned, Privilege, TableName, definitions::Step,
+    roles::AccessChange,
 };
 use ancho_core::{
     error::{Error, Result},
@@ -60,6 +63,35 @@ impl ObjectStatement {
             _ => None,
         };
         self.names.iter().filter_map(need).collect()
+    }
+
+    /// The tables whose rows, columns or defaults it changes. None of an object that the user may not change.
+    pub(super) fn changed_tables(&self, state: &ClusterState, access: &Access) -> BTreeSet<TableName> {
+        let mut tables = BTreeSet::new();
+        for name in &self.names {
+            let may_change = |object: Owned| self.check_owner(access, name, &object).is_ok();
+            match (self.kind, &self.action) {
+                (Kind::Type, Action::Enum(EnumAction::RenameValue { .. }) | Action::Drop { cascade: true })
+                    if may_change(Owned::Type(name.clone())) =>
+                {
+                    let using = state.enum_named(name).map(|own| state.columns_of_enum(own.id));
+                    tables.extend(using.into_iter().flatten().map(|(table, _)| table.name.clone()));
+                }
+                (Kind::Sequence, Action::Drop { cascade: true }) if may_change(Owned::Sequence(name.clone())) => {
+                    let drawing = state.sequence_named(name).map(|own| state.columns_drawing(&own));
+                    tables.extend(drawing.into_iter().flatten().map(|(table, _)| table.name.clone()));
+                }
+                _ => {}
+            }
+        }
+        tables
+    }
+
+    fn check_owner(&self, access: &Access, name: &TableName, object: &Owned) -> Result<()> {
+        let privilege = if matches!(self.action, Action::Drop { .. }) { Privilege::Drop } else { Privilege::Alter };
+        let is_allowed =
+            access.owns_object(object) || name.is_temporary() || access.holds_on_schema(privilege, &name.schema);
+        access.unless(is_allowed, || format!("to own {object}, or {} on its schema", privilege.name()))
     }
 
     pub(super) fn run<'a>(&'a self, engine: &'a StatementContext, caller: &'a Caller) -> BoxFuture<'a, Result<u64>> {
@@ -118,13 +150,7 @@ impl Run<'_> {
     }
 
     fn check_owner(&self, state: &ClusterState, object: &Owned) -> Result<()> {
-        let access = self.engine.access(state)?;
-        let privilege =
-            if matches!(self.statement.action, Action::Drop { .. }) { Privilege::Drop } else { Privilege::Alter };
-        let is_allowed = access.owns_object(object)
-            || self.name.is_temporary()
-            || access.holds_on_schema(privilege, &self.name.schema);
-        access.unless(is_allowed, || format!("to own {object}, or {} on its schema", privilege.name()))
+        self.statement.check_owner(&self.engine.access(state)?, self.name, object)
     }
 
     /// The error, unless the statement said `IF [NOT] EXISTS`.

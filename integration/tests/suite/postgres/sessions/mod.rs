@@ -153,6 +153,45 @@ fn a_lock_waits_for_an_open_write_and_a_copy_for_the_lock() {
 }
 
 #[test]
+fn a_statement_waits_for_a_table_that_it_reaches_through_another_object() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().start().await?;
+        let (holder, other) = (connect(&cluster.postgres_url()).await?, connect(&cluster.postgres_url()).await?);
+        let (id, other) = (process_id(&other).await?, Arc::new(other));
+        for sql in [
+            "CREATE TYPE e AS ENUM ('a', 'b')",
+            "CREATE SEQUENCE s",
+            "CREATE TABLE p (id INT PRIMARY KEY)",
+            "CREATE TABLE k (n INT DEFAULT nextval('s'), x e, id INT REFERENCES p)",
+            "CREATE VIEW v AS SELECT n FROM k",
+            "CREATE MATERIALIZED VIEW m AS SELECT n FROM v",
+        ] {
+            rows(&holder, sql).await?;
+        }
+        for (table, sql) in [
+            ("k", "REFRESH MATERIALIZED VIEW m"),
+            ("m", "DROP VIEW v CASCADE"),
+            ("k", "TRUNCATE p CASCADE"),
+            ("k", "ALTER TYPE e RENAME VALUE 'a' TO 'z'"),
+            ("k", "DROP TYPE e CASCADE"),
+            ("k", "DROP SEQUENCE s CASCADE"),
+            ("k", "CREATE POLICY positive ON k USING (n > 0)"),
+        ] {
+            rows(&holder, &format!("BEGIN; LOCK TABLE {table}")).await?;
+            let waiting = start(&other, sql);
+            wait_for_waiter(&holder, &id).await.context(sql)?;
+            rows(&holder, "INSERT INTO k (n) VALUES (1); COMMIT").await.context(sql)?;
+            assert_eq!(waiting.await?, "[]", "{sql}");
+        }
+        // All that came after the `TRUNCATE`.
+        assert_eq!(rows(&holder, "SELECT count(*) FROM k").await?, ["4"]);
+        drop((holder, other));
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn idle_sessions_end_and_lose_their_locks() {
     run(async {
         const COUNT: &str = "SELECT count(*) FROM pg_locks";
