@@ -12,12 +12,18 @@ use ancho_core::{
     },
     sql_text::{Text, significant},
 };
-use ancho_frontend::{caller::Caller, request::Principal};
-use ancho_planner::catalog::names::Names;
+use ancho_frontend::{
+    caller::Caller,
+    request::{Principal, Settings},
+};
+use ancho_planner::catalog::{names::Names, session_functions::settings_read};
 use ancho_sql::parse::statement::{table, takes, whole};
-use datafusion::logical_expr::sqlparser::{
-    ast::{CreateTableOptions, ObjectName, Spanned, SqlOption},
-    parser::Parser,
+use datafusion::logical_expr::{
+    LogicalPlan,
+    sqlparser::{
+        ast::{CreateTableOptions, ObjectName, Spanned, SqlOption},
+        parser::Parser,
+    },
 };
 use futures::FutureExt;
 
@@ -197,7 +203,8 @@ async fn definition(
     if create.name.is_temporary() || create.query.reads.iter().any(TableName::is_temporary) {
         return Err(Error::unsupported("a materialized view cannot be temporary, or read a temporary table or view"));
     }
-    let view = create.planned(engine, state).await?;
+    let (view, plan) = create.planned(engine, state).await?;
+    refuse_custom_settings(&plan, &engine.request.settings)?;
     let current = engine.request.current_user();
     let owner = match &engine.request.principal {
         _ if current != engine.request.principal.name() => {
@@ -228,6 +235,17 @@ async fn definition(
     spec.settle_sql(&[], state.cluster_version() >= ClusterVersion::V5)?;
     engine.request.notices.add_all(&warnings);
     Ok(spec)
+}
+
+/// Loads run outside the session, so the view would not have the rows that its query has there.
+fn refuse_custom_settings(query: &LogicalPlan, settings: &Settings) -> Result<()> {
+    let is_set =
+        |name: &String| Settings::custom(name).is_some() && settings.get(name).is_ok_and(|value| !value.is_empty());
+    let Some(name) = settings_read(query).into_iter().find(is_set) else { return Ok(()) };
+    Err(Error::unsupported(format!(
+        "a materialized view is loaded without the setting {name}, which its query or a row policy reads; use CREATE \
+         TABLE … AS, or RESET {name} to store the rows that are visible without it"
+    )))
 }
 
 fn existing<'a>(state: &'a ClusterState, name: &TableName) -> Result<&'a Table> {

@@ -24,10 +24,13 @@ use ancho_sql::{
 };
 use arrow::datatypes::{Field, Schema as ArrowSchema};
 use datafusion::{
-    logical_expr::sqlparser::{
-        ast::{self, CreateTableOptions, Spanned},
-        keywords::Keyword,
-        tokenizer::{Location, Token},
+    logical_expr::{
+        LogicalPlan,
+        sqlparser::{
+            ast::{self, CreateTableOptions, Spanned},
+            keywords::Keyword,
+            tokenizer::{Location, Token},
+        },
     },
     sql::parser::Statement as DfStatement,
 };
@@ -100,14 +103,18 @@ impl CreateView {
         if self.if_not_exists && state.has_relation(&self.name) {
             return Ok(0);
         }
-        let view = Box::pin(self.planned(engine, state)).await?;
+        let view = Box::pin(self.planned(engine, state)).await?.0;
         let claims = state.changed_claims(&engine.access(state)?).filter(|_| !self.name.is_temporary());
         Box::pin(engine.change_access(state, Vec::from_iter(claims), &caller.unnamed())).await?;
         self.define(view, engine, caller).await
     }
 
     /// The view with the columns that its query has in `state`.
-    pub(super) async fn planned(&self, engine: &StatementContext, state: &Arc<ClusterState>) -> Result<View> {
+    pub(super) async fn planned(
+        &self,
+        engine: &StatementContext,
+        state: &Arc<ClusterState>,
+    ) -> Result<(View, LogicalPlan)> {
         self.check_no_secret()?;
         let dialect = SqlDialect::of_stored(&self.sql).0;
         let view = View {
@@ -135,12 +142,13 @@ impl CreateView {
         let outputs = time_zone::stored(&announced, attempt.session());
         let sql = Place::Query(&Names::View(&view)).storable(attempt.session(), view.sql.clone()).await?;
         let by_name = outputs.fields().iter().filter(|_| self.query.has_wildcard);
-        Ok(View {
+        let view = View {
             sql,
             columns: self.named(&outputs, &enums_of_columns(&plan))?,
             outputs: by_name.map(|field| field.name().clone()).collect(),
             ..view
-        })
+        };
+        Ok((view, plan))
     }
 
     /// Those of its tables, and of the functions, types and sequences that it names in `state`.
@@ -213,7 +221,7 @@ impl StatementContext {
     pub(crate) async fn apply_view(&self, name: TableName, sql: &str) -> Result<&'static str> {
         let state = self.state().await?;
         let create = CreateView { name, ..of_spec(sql, &state)? };
-        let view = Box::pin(create.planned(self, &state)).await?;
+        let view = Box::pin(create.planned(self, &state)).await?.0;
         let action = match state.view(&view.name) {
             Some(former)
                 if (&former.sql, &former.columns, &former.reads) == (&view.sql, &view.columns, &view.reads) =>

@@ -52,6 +52,10 @@ impl Catalog for Definitions {
     }
 
     fn constant(&self, session: &SessionState, call: &Expr) -> Option<ScalarValue> {
+        // Such a plan is not cached, and is to show the settings that it reads.
+        if session.config().get_extension::<collations::OnlyDefining>().is_some() {
+            return None;
+        }
         session_functions::keyed_value(call, session.config().get_extension::<Topology>()?.state.policy_settings())
     }
 
