@@ -269,7 +269,7 @@ impl GrantStatement {
                         grantees: change.users.clone(),
                     }));
                 }
-                // In PostgreSQL this opens no table. Users keep the meaning that it had for them.
+                // In PostgreSQL this opens no table. Users still get the rows of its tables.
                 let is_all_on_schema = named.is_none() && matches!(objects, Objects::Schemas(_));
                 if is_all_on_schema && !self.revoke {
                     let is_user = |name: &String| state.user(name).is_some() && state.role_attributes(name).can_login;
@@ -383,7 +383,7 @@ impl GrantStatement {
             return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name()))
                 .with(Condition::BadGrant));
         }
-        let privileges = named.cloned().unwrap_or(possible);
+        let privileges = named.cloned().unwrap_or_else(|| all_of(&possible, self.revoke));
         Ok(GrantChange { revoke: self.revoke, privileges, objects, users })
     }
 }
@@ -398,7 +398,7 @@ impl Defaults {
     ) -> Result<Vec<AccessChange>> {
         let possible: BTreeSet<Privilege> =
             if self.are_sequences { OF_SEQUENCES.into() } else { Privilege::OF_TABLES.into() };
-        let privileges = self.named.clone().unwrap_or_else(|| possible.clone());
+        let privileges = self.named.clone().unwrap_or_else(|| all_of(&possible, revoke));
         if let Some(privilege) = privileges.difference(&possible).next() {
             let kind = if self.are_sequences { "sequences" } else { "tables" };
             let text = format!("{} is not a privilege on {kind}", privilege.name());
@@ -426,6 +426,15 @@ impl Defaults {
         }
         Ok(changes)
     }
+}
+
+/// What `ALL` stands for. As in PostgreSQL, it lets nobody alter or drop a table.
+fn all_of(possible: &BTreeSet<Privilege>, revoke: bool) -> BTreeSet<Privilege> {
+    let is_included = |privilege: &Privilege| match privilege {
+        Privilege::Alter | Privilege::Drop => revoke,
+        _ => true,
+    };
+    possible.iter().copied().filter(is_included).collect()
 }
 
 fn no_schema(name: &str) -> Error {
@@ -611,11 +620,16 @@ mod tests {
 
     #[test]
     fn privileges_become_one_change() {
-        use Privilege::{Create, Delete, Select};
+        use Privilege::{Create, Delete, Insert, Select, Update};
         let (table, schema) = (Securable::Table(TableName::public("t")), Securable::Schema("public".into()));
         for (sql, revoke, privileges, objects) in [
             ("/* why */ grant select, truncate on table T to ANN;", false, vec![Select, Delete], vec![table.clone()]),
-            ("GRANT ALL PRIVILEGES ON public.t TO ann", false, Privilege::OF_TABLES.to_vec(), vec![table.clone()]),
+            (
+                "GRANT ALL PRIVILEGES ON public.t TO ann",
+                false,
+                vec![Select, Insert, Update, Delete],
+                vec![table.clone()],
+            ),
             ("GRANT CREATE ON SCHEMA public TO USER ann", false, vec![Create], vec![schema.clone()]),
             ("GRANT SELECT ON ALL TABLES IN SCHEMA public TO ann", false, vec![Select], vec![table.clone()]),
             ("REVOKE SELECT ON ALL TABLES IN SCHEMA public FROM ann CASCADE", true, vec![Select], vec![table, schema]),

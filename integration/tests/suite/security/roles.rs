@@ -58,6 +58,11 @@ fn default_privileges_give_the_answers_of_postgresql() {
     run(compare(include_str!("roles/defaults.sql")));
 }
 
+#[test]
+fn all_privileges_give_the_answers_of_postgresql() {
+    run(compare(include_str!("roles/all.sql")));
+}
+
 pub(super) async fn all(client: &Client, statements: &[&str]) -> Result<()> {
     for sql in statements {
         client.update(sql).await.map_err(|failure| anyhow::anyhow!("{sql}: {failure}"))?;

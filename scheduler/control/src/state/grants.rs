@@ -51,7 +51,7 @@ pub enum Privilege {
 }
 
 impl Privilege {
-    /// `ALL PRIVILEGES` on a table or view.
+    /// Together, these allow everything on a table or view.
     pub const OF_TABLES: [Self; 6] = [Self::Select, Self::Insert, Self::Update, Self::Delete, Self::Alter, Self::Drop];
     /// What only schemas have.
     pub const OF_SCHEMAS: [Self; 2] = [Self::Create, Self::Usage];
