@@ -261,7 +261,8 @@ fn of_insert(statement: &DfStatement) -> Result<Vec<Need>> {
 }
 
 fn of_change(change: &Change) -> Result<Vec<Need>> {
-    let to_truncate = |name: TableName| [Need::Table(Privilege::Delete, name.clone()), Need::AllRows(name, "TRUNCATE")];
+    let to_truncate =
+        |name: TableName| [Need::Table(Privilege::Truncate, name.clone()), Need::AllRows(name, "TRUNCATE")];
     if let Some(each) = change.truncations() {
         let names = each.iter().map(Change::table).collect::<Result<Vec<_>>>()?;
         return Ok(names.into_iter().flat_map(to_truncate).collect());

@@ -15,6 +15,7 @@ use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     identity::Role,
+    release::ClusterVersion,
     sql_text::{Text, Verb, significant},
 };
 use ancho_frontend::{caller::Caller, request::RequestContext};
@@ -326,7 +327,7 @@ impl GrantStatement {
         on: &Objects,
         users: BTreeSet<String>,
     ) -> Result<GrantChange> {
-        let mut possible = BTreeSet::from(Privilege::OF_TABLES);
+        let mut possible = of_tables();
         let mut objects = BTreeSet::new();
         match on {
             Objects::Tables(names) | Objects::Sequences(names) => {
@@ -383,7 +384,7 @@ impl GrantStatement {
             return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name()))
                 .with(Condition::BadGrant));
         }
-        let privileges = named.cloned().unwrap_or_else(|| all_of(&possible, self.revoke));
+        let privileges = named.cloned().unwrap_or_else(|| all_of(&possible, self.revoke, state));
         Ok(GrantChange { revoke: self.revoke, privileges, objects, users })
     }
 }
@@ -396,9 +397,8 @@ impl Defaults {
         request: &RequestContext,
         state: &ClusterState,
     ) -> Result<Vec<AccessChange>> {
-        let possible: BTreeSet<Privilege> =
-            if self.are_sequences { OF_SEQUENCES.into() } else { Privilege::OF_TABLES.into() };
-        let privileges = self.named.clone().unwrap_or_else(|| all_of(&possible, revoke));
+        let possible: BTreeSet<Privilege> = if self.are_sequences { OF_SEQUENCES.into() } else { of_tables() };
+        let privileges = self.named.clone().unwrap_or_else(|| all_of(&possible, revoke, state));
         if let Some(privilege) = privileges.difference(&possible).next() {
             let kind = if self.are_sequences { "sequences" } else { "tables" };
             let text = format!("{} is not a privilege on {kind}", privilege.name());
@@ -428,10 +428,15 @@ impl Defaults {
     }
 }
 
+fn of_tables() -> BTreeSet<Privilege> {
+    Privilege::OF_TABLES.into_iter().chain([Privilege::Truncate]).collect()
+}
+
 /// What `ALL` stands for. As in PostgreSQL, it lets nobody alter or drop a table.
-fn all_of(possible: &BTreeSet<Privilege>, revoke: bool) -> BTreeSet<Privilege> {
+fn all_of(possible: &BTreeSet<Privilege>, revoke: bool, state: &ClusterState) -> BTreeSet<Privilege> {
     let is_included = |privilege: &Privilege| match privilege {
         Privilege::Alter | Privilege::Drop => revoke,
+        Privilege::Truncate => state.cluster_version() >= ClusterVersion::V5,
         _ => true,
     };
     possible.iter().copied().filter(is_included).collect()
@@ -562,11 +567,10 @@ fn granted(parser: &mut Parser<'_>) -> Result<Granted, ParserError> {
 }
 
 fn privilege(word: &str) -> Result<Privilege, ParserError> {
-    let keyword = if word == "truncate" { "delete" } else { word };
-    let mut known = Privilege::OF_TABLES.into_iter().chain(Privilege::OF_SCHEMAS);
-    known.find(|privilege| privilege.name().eq_ignore_ascii_case(keyword)).ok_or_else(|| {
+    let mut known = of_tables().into_iter().chain(Privilege::OF_SCHEMAS);
+    known.find(|privilege| privilege.name().eq_ignore_ascii_case(word)).ok_or_else(|| {
         wrong(&format!(
-            "{word} is not a privilege; there are SELECT, INSERT, UPDATE, DELETE, ALTER, DROP, CREATE and USAGE"
+            "{word} is not a privilege; there are SELECT, INSERT, UPDATE, DELETE, TRUNCATE, ALTER, DROP, CREATE and USAGE"
         ))
     })
 }
@@ -620,10 +624,10 @@ mod tests {
 
     #[test]
     fn privileges_become_one_change() {
-        use Privilege::{Create, Delete, Insert, Select, Update};
+        use Privilege::{Create, Delete, Insert, Select, Truncate, Update};
         let (table, schema) = (Securable::Table(TableName::public("t")), Securable::Schema("public".into()));
         for (sql, revoke, privileges, objects) in [
-            ("/* why */ grant select, truncate on table T to ANN;", false, vec![Select, Delete], vec![table.clone()]),
+            ("/* why */ grant select, truncate on table T to ANN;", false, vec![Select, Truncate], vec![table.clone()]),
             (
                 "GRANT ALL PRIVILEGES ON public.t TO ann",
                 false,

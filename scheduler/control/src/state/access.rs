@@ -153,11 +153,11 @@ impl Access {
         self.sees_all_columns(name) || self.has_column_grant(name, &|grant| grant.column == column)
     }
 
-    /// `DELETE` cannot be granted on columns, so it shows no further one to a user who has column grants.
+    /// `DELETE` and `TRUNCATE` cannot be granted on columns, so they show no further one to a user who has column grants.
     #[must_use]
     pub fn sees_all_columns(&self, name: &TableName) -> bool {
-        let counts = |privilege| privilege != Privilege::Delete || !self.has_column_grant(name, &|_| true);
-        Privilege::OF_TABLES.iter().any(|privilege| self.holds(*privilege, name) && counts(*privilege))
+        Privilege::OF_TABLES.iter().any(|privilege| *privilege != Privilege::Delete && self.holds(*privilege, name))
+            || (self.holds(Privilege::Truncate, name) && !self.has_column_grant(name, &|_| true))
     }
 
     /// Whether there is a table or view of which the user sees only some columns.
@@ -231,6 +231,7 @@ impl Access {
             || name.is_temporary()
             || granted(privilege)
             || granted(Privilege::Owner)
+            || (privilege == Privilege::Truncate && self.holds(Privilege::Delete, name))
     }
 
     /// Whether the user has a privilege on all of a schema.
@@ -328,6 +329,7 @@ fn role_with(privilege: Privilege) -> Role {
         Privilege::Insert
         | Privilege::Update
         | Privilege::Delete
+        | Privilege::Truncate
         | Privilege::Alter
         | Privilege::Drop
         | Privilege::Create

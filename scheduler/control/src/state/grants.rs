@@ -48,6 +48,8 @@ pub enum Privilege {
     Usage,
     /// Every privilege on a table or view, for the user who created it.
     Owner,
+    /// Remove all rows at once, which `Delete` allows too. Since cluster version 5.
+    Truncate,
 }
 
 impl Privilege {
@@ -69,6 +71,7 @@ impl Privilege {
             Self::Create => "CREATE",
             Self::Usage => "USAGE",
             Self::Owner => "OWNER",
+            Self::Truncate => "TRUNCATE",
         }
     }
 }

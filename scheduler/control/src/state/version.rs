@@ -39,6 +39,8 @@ use super::{
     apply::Applied,
     cluster::{ClusterState, Executor},
     command::{Command, Outcome},
+    grants::Privilege,
+    roles::AccessChange,
     schemas::ObjectChange,
     undo::UndoChange,
 };
@@ -66,6 +68,8 @@ impl Command {
             }
             Self::CreateTable(table) if table.params.contains_key(ON_CONFLICT) => ClusterVersion::V5,
             Self::SetParams { params, .. } if params.contains_key(ON_CONFLICT) => ClusterVersion::V5,
+            Self::Grants(change) if change.privileges.contains(&Privilege::Truncate) => ClusterVersion::V5,
+            Self::Access(changes) if changes.iter().any(names_truncate) => ClusterVersion::V5,
             #[cfg(test)]
             Self::Probe(since) => *since,
             Self::AbandonLoad { .. }
@@ -143,6 +147,14 @@ impl Command {
             | Self::Users(_)
             | Self::WorkloadClasses(_) => ClusterVersion::V4,
         }
+    }
+}
+
+fn names_truncate(change: &AccessChange) -> bool {
+    match change {
+        AccessChange::Grants(own) => own.privileges.contains(&Privilege::Truncate),
+        AccessChange::Defaults(own) => own.privileges.contains(&Privilege::Truncate),
+        _ => false,
     }
 }
 

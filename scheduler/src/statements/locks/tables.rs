@@ -162,8 +162,8 @@ impl StatementContext {
         }
         let (needed, others): (_, &[Privilege]) = match mode {
             LockMode::AccessShare => (Privilege::Select, &[]),
-            LockMode::RowExclusive => (Privilege::Update, &[Privilege::Insert, Privilege::Delete]),
-            _ => (Privilege::Update, &[Privilege::Delete]),
+            LockMode::RowExclusive => (Privilege::Update, &[Privilege::Insert, Privilege::Delete, Privilege::Truncate]),
+            _ => (Privilege::Update, &[Privilege::Delete, Privilege::Truncate]),
         };
         let access = self.access(state)?;
         // A view locks the tables that it reads.

@@ -12,8 +12,13 @@ use super::{
 use crate::catalog::{CATALOG, DEFAULT_SCHEMA};
 
 const ALL_OF_TABLES: &str = "arwdDxt";
-const OF_TABLES: [(Privilege, char); 4] =
-    [(Privilege::Insert, 'a'), (Privilege::Select, 'r'), (Privilege::Update, 'w'), (Privilege::Delete, 'd')];
+const OF_TABLES: [(Privilege, char); 5] = [
+    (Privilege::Insert, 'a'),
+    (Privilege::Select, 'r'),
+    (Privilege::Update, 'w'),
+    (Privilege::Delete, 'd'),
+    (Privilege::Truncate, 'D'),
+];
 const OF_SEQUENCES: [(Privilege, char); 3] =
     [(Privilege::Select, 'r'), (Privilege::Update, 'w'), (Privilege::Usage, 'U')];
 const OF_SCHEMAS: [(Privilege, char); 2] = [(Privilege::Usage, 'U'), (Privilege::Create, 'C')];
@@ -36,7 +41,8 @@ fn letters(held: &BTreeSet<Privilege>, known: &[(Privilege, char)]) -> String {
 }
 
 fn letters_of_table(held: &BTreeSet<Privilege>) -> String {
-    let has_all = Privilege::OF_TABLES.iter().all(|privilege| held.contains(privilege));
+    let has_all = OF_TABLES.iter().all(|(privilege, _)| held.contains(privilege))
+        || Privilege::OF_TABLES.iter().all(|privilege| held.contains(privilege));
     if has_all { ALL_OF_TABLES.to_owned() } else { letters(held, &OF_TABLES) }
 }
 

@@ -52,7 +52,8 @@ fn on_relation(relation: &Relation, part: Part<'_>, access: &Access, list: &Valu
             ("SELECT" | "REFERENCES", _) => Privilege::Select,
             ("INSERT", _) => Privilege::Insert,
             ("UPDATE", _) => Privilege::Update,
-            ("DELETE" | "TRUNCATE", Part::Whole) => Privilege::Delete,
+            ("DELETE", Part::Whole) => Privilege::Delete,
+            ("TRUNCATE", Part::Whole) => Privilege::Truncate,
             ("TRIGGER", Part::Whole) => Privilege::Alter,
             _ => return None,
         };
