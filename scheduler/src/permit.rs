@@ -277,6 +277,8 @@ impl Need {
 pub(crate) struct Declared {
     pub(crate) action: Action,
     pub(crate) reads: Mentions,
+    /// It names a key in `ON CONFLICT`, or is a `MERGE` with `RETURNING`.
+    pub(crate) reads_inserted: bool,
     /// The columns that a plain `UPDATE` sets.
     pub(crate) assigned: Option<Written>,
 }

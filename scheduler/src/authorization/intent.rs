@@ -3,7 +3,10 @@ use std::collections::BTreeSet;
 
 use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_planner::catalog::policies::{Action, Intent};
-use datafusion::{logical_expr::sqlparser::ast::Statement as Sql, sql::parser::Statement as DfStatement};
+use datafusion::{
+    logical_expr::sqlparser::ast::{OnInsert, Statement as Sql},
+    sql::parser::Statement as DfStatement,
+};
 
 use super::columns;
 use crate::{
@@ -23,11 +26,18 @@ impl Declared {
                     true => columns::read_by_insert(insert, target),
                     false => Mentions::default(),
                 };
-                Some(Self { action, reads, assigned: None })
+                let reads_inserted =
+                    matches!(&insert.on, Some(OnInsert::OnConflict(on)) if on.conflict_target.is_some());
+                Some(Self { action, reads, reads_inserted, assigned: None })
             }
             Statement::Change(change) => {
                 let Some(sql) = change.statement() else {
-                    return Some(Self { action: Action::Probe, reads: Mentions::default(), assigned: None });
+                    return Some(Self {
+                        action: Action::Probe,
+                        reads: Mentions::default(),
+                        reads_inserted: false,
+                        assigned: None,
+                    });
                 };
                 let reads = columns::read_by_change(&sql, &change.with_definitions(sql.clone()).ok()?, target);
                 let (action, assigned) = match &sql {
@@ -35,7 +45,8 @@ impl Declared {
                     Sql::Delete(_) => (Action::Delete, None),
                     _ => (Action::Merge, None),
                 };
-                Some(Self { action, reads, assigned })
+                let reads_inserted = matches!(&sql, Sql::Merge(merge) if merge.output.is_some());
+                Some(Self { action, reads, reads_inserted, assigned })
             }
             _ => None,
         }
@@ -46,7 +57,10 @@ impl Declared {
             (Some(Written::Named(names)), Some(own)) => changed(names, own),
             _ => None,
         };
-        Intent { action: self.action, reads: !self.reads.columns(&table, state).is_empty(), changed, table }
+        let reads = !self.reads.columns(&table, state).is_empty();
+        // The join of a `MERGE` reads only stored rows.
+        let reads_inserted = self.reads_inserted || (reads && self.action != Action::Merge);
+        Intent { action: self.action, reads, reads_inserted, changed, table }
     }
 }
 

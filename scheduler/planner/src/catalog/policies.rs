@@ -46,6 +46,8 @@ pub struct Intent {
     pub action: Action,
     /// The statement itself reads a column, so the policies for `SELECT` apply too.
     pub reads: bool,
+    /// They apply to the rows that it inserts.
+    pub reads_inserted: bool,
     /// The columns that a plain `UPDATE` may change.
     pub changed: Option<BTreeSet<String>>,
 }
@@ -214,8 +216,10 @@ pub struct WriteRules {
     name: TableName,
     security: Arc<RowSecurity>,
     access: Access,
-    /// The statement reads columns of the table, so new rows must be visible too.
+    /// The statement reads columns of the table, so updated rows must be visible too.
     reads: bool,
+    /// The same for inserted rows.
+    reads_inserted: bool,
     checks_rows: bool,
 }
 
@@ -230,7 +234,9 @@ impl WriteRules {
         guard.check_row_security(name)?;
         let intent = guard.intent_for(name);
         let reads = intent.is_some_and(|intent| intent.reads);
-        let rules = Self { name: name.clone(), security, access: guard.reader().clone(), reads, checks_rows: true };
+        let reads_inserted = intent.is_some_and(|intent| intent.reads_inserted);
+        let access = guard.reader().clone();
+        let rules = Self { name: name.clone(), security, access, reads, reads_inserted, checks_rows: true };
         let is_safe = intent.is_some_and(|intent| {
             intent.action == Action::Delete || intent.changed.as_ref().is_some_and(|own| rules.pass_update_of(own))
         });
@@ -244,7 +250,8 @@ impl WriteRules {
     }
 
     fn conditions(&self, command: PolicyCommand, rows: Judged) -> Vec<Vec<&RowCondition>> {
-        Applied { security: &self.security, access: &self.access }.conditions(command, rows, self.reads)
+        let reads = if command == PolicyCommand::Insert { self.reads_inserted } else { self.reads };
+        Applied { security: &self.security, access: &self.access }.conditions(command, rows, reads)
     }
 
     /// Whether a row that an `UPDATE` has found still passes, whatever values these columns get.
