@@ -132,6 +132,8 @@ pub(crate) enum Need {
     Table(Privilege, TableName),
     /// `SELECT` on a column of a table or view. The binder checks those that are used.
     Read(TableName),
+    /// `UPDATE` on a column of a table or view, for `FOR UPDATE` and `FOR SHARE`.
+    LockRows(TableName),
     /// `INSERT` or `UPDATE` on these columns.
     Write(Privilege, TableName, Written),
     /// To own what privileges are granted on.
@@ -191,6 +193,7 @@ impl Need {
             Self::Role(role, what) => access.require_role(*role, what),
             Self::Table(Privilege::Select, name)
             | Self::Read(name)
+            | Self::LockRows(name)
             | Self::Definition(name)
             | Self::WholeDefinition(name)
                 if !state.has_relation(name) =>
@@ -208,6 +211,7 @@ impl Need {
                 state.check_whole_table(access, name, privilege.name())
             }
             Self::Read(name) => state.check_read_some(access, name),
+            Self::LockRows(name) => access.require_any_column(Privilege::Update, name),
             Self::Write(privilege, name, columns) => Self::Table(*privilege, name.clone())
                 .check(access, state, dialect)
                 .or_else(|_| columns.check(*privilege, name, access, state)),

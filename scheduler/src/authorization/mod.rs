@@ -24,7 +24,10 @@ use ancho_core::{
     identity::Role,
 };
 use ancho_frontend::request::RequestContext;
-use ancho_planner::catalog::guard::{Guard, RowSecurityOff, WITHHELD_CAUSE};
+use ancho_planner::{
+    catalog::guard::{Guard, RowSecurityOff, WITHHELD_CAUSE},
+    reuse::ReusablePlan,
+};
 use datafusion::execution::SessionState;
 
 use crate::{
@@ -129,12 +132,13 @@ impl StatementContext {
         self.authorize(statement, state)
     }
 
-    /// Authorizes a query whose plan is cached, and that names these tables and views in `state`.
-    pub(crate) fn authorize_cached(&self, reads: &[TableName], state: &ClusterState) -> Result<()> {
+    /// Authorizes a query whose plan is cached, and still holds on `state`.
+    pub(crate) fn authorize_cached(&self, plan: &ReusablePlan, state: &ClusterState) -> Result<()> {
         if !self.is_authenticated() {
             return Ok(());
         }
-        let needs: Vec<_> = reads.iter().map(|name| Need::Read(name.clone())).collect();
+        let reads = plan.named().iter().cloned().map(Need::Read);
+        let needs: Vec<_> = reads.chain(plan.locked().iter().cloned().map(Need::LockRows)).collect();
         self.check(&needs, state)
     }
 

@@ -9,6 +9,7 @@ use ancho_core::{
 use ancho_planner::catalog::{
     DEFAULT_SCHEMA, ROWS_SCHEMA, SYSTEM_SCHEMA, guard::role_for_system_table, object_name, system, table_name,
 };
+use ancho_sql::ast::row_locks;
 use datafusion::{
     logical_expr::sqlparser::ast::{
         CreateTable, CreateTableLikeKind, Insert, MergeAction, ObjectName, Query, ShowCreateObject, Statement as Sql,
@@ -201,7 +202,8 @@ fn reads(statement: &DfStatement, written: Option<&TableName>) -> Result<Vec<Nee
     // There, a subquery of a write would read the target by the rules of the write.
     let with_row_ids = names.iter().filter(|name| name.schema == ROWS_SCHEMA);
     let whole = Vec::from_iter(with_row_ids.map(|name| Need::AllRows(TableName::public(&name.table), "its row IDs")));
-    Ok(names.into_iter().filter(|name| Some(name) != written).map(to_read).chain(whole).collect())
+    let locked = row_locks::tables(statement).into_iter().filter_map(|name| table_name(&name).ok()).map(Need::LockRows);
+    Ok(names.into_iter().filter(|name| Some(name) != written).map(to_read).chain(whole).chain(locked).collect())
 }
 
 fn statement_of(sql: Sql) -> DfStatement {

@@ -101,7 +101,7 @@ impl StatementContext {
     pub(super) fn usable(&self, known: Option<&Query>, state: &ClusterState) -> Result<Option<Query>> {
         let Some(query) = known.filter(|query| query.basis.holds_on(state)) else { return Ok(None) };
         if let Logical::Reusable(plan) = &query.plan.logical {
-            self.authorize_cached(plan.named(), state)?;
+            self.authorize_cached(plan, state)?;
         }
         Ok(Some(Arc::clone(query)))
     }

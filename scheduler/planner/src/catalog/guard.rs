@@ -14,7 +14,8 @@ use ancho_core::{
     ids::TableId,
 };
 use ancho_macros::async_trait;
-use ancho_sql::passes::{Protected, unchecked};
+use ancho_sql::passes::{Protected, Rules, unchecked};
+use arrow::datatypes::Schema;
 use datafusion::{
     catalog::{CatalogProvider, CatalogProviderList, MemoryCatalogProviderList, SchemaProvider, Session},
     datasource::{TableProvider, source_as_provider},
@@ -212,6 +213,13 @@ impl Guard {
             _ => policies::of_table((&self.state, &self.reader), (name, &table.schema()), intent),
         };
         Arc::new(Protected::new(table, policies::reference(name), rules))
+    }
+
+    /// `None` unless policies restrict the reader.
+    pub(super) fn rules_when_locked(&self, name: &TableName, columns: &Schema) -> Option<CommonResult<Rules>> {
+        let security = self.restriction(name)?;
+        let read = policies::of_table((&self.state, &self.reader), (name, columns), None);
+        Some(read.and_then(|rules| policies::only_updatable(rules, security, &self.reader)))
     }
 
     /// Refuses a write that policies would check while `row_security` is off.

@@ -3,7 +3,8 @@
 use ancho_control::state::Table;
 use ancho_core::table_options::TableOptions;
 use ancho_semantics::functions::enums::Labels;
-use ancho_sql::passes::{Catalog, FoundFunction};
+use ancho_sql::passes::{Catalog, FoundFunction, Rules};
+use arrow::datatypes::Schema;
 use datafusion::{
     common::{ScalarValue, TableReference},
     execution::SessionState,
@@ -45,6 +46,15 @@ impl Catalog for Definitions {
 
     fn read_by_policies(&self, session: &SessionState, statement: &mut Statement) -> Vec<TableReference> {
         Reached::by(session, statement).reads.iter().map(policies::reference).collect()
+    }
+
+    fn rules_when_locked(
+        &self,
+        session: &SessionState,
+        table: &TableReference,
+        columns: &Schema,
+    ) -> Option<ancho_core::error::Result<Rules>> {
+        Guard::with_policies(session)?.rules_when_locked(&table_name(table).ok()?, columns)
     }
 
     fn admit(&self, session: &SessionState, table: &TableReference) {

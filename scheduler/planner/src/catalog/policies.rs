@@ -162,6 +162,17 @@ pub(super) fn of_table(
     Ok(all)
 }
 
+/// Narrows the rules of a read to the rows that the user may update.
+pub(super) fn only_updatable(mut read: Rules, security: &RowSecurity, access: &Access) -> Result<Rules> {
+    let visible = security.conditions(access, PolicyCommand::Select, Judged::Stored);
+    let mut further = security.conditions(access, PolicyCommand::Update, Judged::Stored);
+    further.retain(|any| !visible.contains(any));
+    let further = rules(&further)?;
+    read.rows.extend(further.rows);
+    read.has_subqueries |= further.has_subqueries;
+    Ok(read)
+}
+
 /// The table that a name means, also in the unlisted schema that has its row IDs.
 pub(super) fn stored_name(schema: &str, table: &str) -> TableName {
     match schema.strip_prefix(ROWS_SCHEMA) {

@@ -31,7 +31,10 @@ pub(crate) mod variants;
 use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, Table, TableName};
-use ancho_sql::{ast::duplicate_columns, logical::client_types};
+use ancho_sql::{
+    ast::{duplicate_columns, row_locks},
+    logical::client_types,
+};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{ScalarValue, alias::AliasGenerator},
@@ -61,6 +64,7 @@ pub struct ReusablePlan {
     reads_clock: bool,
     /// The tables and views that the statement itself names.
     named: Vec<TableName>,
+    locked: Vec<TableName>,
     basis: Arc<Basis>,
     /// Set if one optimized plan serves all values of its parameters.
     generic: Option<Arc<Generic>>,
@@ -90,7 +94,8 @@ impl ReusablePlan {
         let inspect::Findings { bytes, reads_clock } = inspect::inspect(plan, &is_current)?;
         let (plan, basis, has_large_views) = (plan.clone(), Arc::new(basis), views::are_large(session));
         let (memo, aliases) = (Memo::unless(reads_clock), Arc::default());
-        Some(Self { plan, bytes, reads_clock, named, basis, generic: None, has_large_views, memo, aliases })
+        let locked = row_locks::tables(statement).iter().map(|name| table_name(name).ok()).collect::<Option<_>>()?;
+        Some(Self { plan, bytes, reads_clock, named, locked, basis, generic: None, has_large_views, memo, aliases })
     }
 
     pub fn basis(&self) -> &Arc<Basis> {
@@ -214,6 +219,12 @@ impl ReusablePlan {
     #[must_use]
     pub fn named(&self) -> &[TableName] {
         &self.named
+    }
+
+    /// Those of them that it reads with `FOR UPDATE` or `FOR SHARE`.
+    #[must_use]
+    pub fn locked(&self) -> &[TableName] {
+        &self.locked
     }
 
     /// The plan before optimization.

@@ -12,6 +12,7 @@ pub(crate) mod frame_exclusion;
 pub(crate) mod hypothetical;
 pub(crate) mod named_windows;
 mod postgres_calls;
+pub mod row_locks;
 pub(crate) mod row_values;
 pub(crate) mod sampling;
 pub mod sequence_calls;

@@ -21,7 +21,10 @@ use super::{
     table_functions,
     types::SqlType,
 };
-use crate::{ast::sampling, limits::size::check_columns};
+use crate::{
+    ast::{row_locks, sampling},
+    limits::size::check_columns,
+};
 
 impl Binder<'_> {
     pub(super) fn from(&mut self, from: &[ast::TableWithJoins], outer: Option<&Scope<'_>>) -> Result<Relation> {
@@ -95,8 +98,8 @@ impl Binder<'_> {
 
     fn table_of(&mut self, table: &TableFactor, before: &[&Relation], outer: Option<&Scope<'_>>) -> Result<Relation> {
         match table {
-            TableFactor::Table { name, alias, args: None, .. } => {
-                self.named_table(&table_name(name)?)?.aliased(alias.as_ref())
+            TableFactor::Table { name, alias, args: None, with_hints, .. } => {
+                self.named_table(&table_name(name)?, row_locks::is_marked(with_hints))?.aliased(alias.as_ref())
             }
             TableFactor::Table { .. } | TableFactor::Function { .. } | TableFactor::UNNEST { .. } => {
                 let rows = self.table_function(table, outer)?;
@@ -159,13 +162,15 @@ impl Binder<'_> {
         Ok(self.tables.get(&resolved).cloned().ok_or_else(missing)?)
     }
 
-    fn named_table(&mut self, name: &TableReference) -> Result<Relation> {
+    fn named_table(&mut self, name: &TableReference, is_locked: bool) -> Result<Relation> {
         if let TableReference::Bare { table } = name
             && let Some((_, rows)) = self.ctes.iter().rfind(|(own, _)| **own == **table)
         {
             return Ok(rows.clone());
         }
-        self.relation_of(self.table(name)?, &|binder, source| binder.scanned(name, source))
+        let source = self.table(name)?;
+        let source = if is_locked { self.locked(source) } else { source };
+        self.relation_of(source, &|binder, source| binder.scanned(name, source))
     }
 
     fn scanned(&self, name: &TableReference, source: Arc<dyn TableSource>) -> Result<Relation> {

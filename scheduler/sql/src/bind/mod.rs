@@ -101,6 +101,16 @@ pub trait Catalog: Send + Sync {
         Vec::new()
     }
 
+    /// The rules for a table with these columns under `FOR UPDATE`, if they differ.
+    fn rules_when_locked(
+        &self,
+        _: &SessionState,
+        _: &TableReference,
+        _: &arrow::datatypes::Schema,
+    ) -> Option<std::result::Result<Rules, Error>> {
+        None
+    }
+
     /// Notes that the rules of a protected table were applied.
     fn admit(&self, _: &SessionState, _: &TableReference) {}
 
@@ -164,6 +174,7 @@ pub(crate) async fn plan(session: &SessionState, mut statement: Statement, is_fo
             Err(error) => drop(binder.refused.insert(name, error.into())),
         }
     }
+    crate::ast::row_locks::mark(&mut statement);
     let mut plan = binder.statement(statement, is_for_client).await?;
     if binder.dialect.is_former() {
         let views = binder.tables.values().filter_map(|table| Some(table.get_logical_plan()?.into_owned()));

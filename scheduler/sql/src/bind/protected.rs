@@ -228,6 +228,15 @@ impl Binder<'_> {
         Ok(balanced(all.collect(), Expr::and).unwrap_or_else(|| lit(true)))
     }
 
+    /// The table as `FOR UPDATE` reads it.
+    pub(super) fn locked(&self, source: Arc<dyn TableSource>) -> Arc<dyn TableSource> {
+        let locked = Protected::of(source.as_ref()).filter(|own| own.rules.is_ok()).and_then(|own| {
+            let rules = self.catalog.as_ref()?.rules_when_locked(self.session, &own.name, &own.inner.schema())?;
+            Some(provider_as_source(Arc::new(Protected::new(Arc::clone(&own.inner), own.name.clone(), rules))))
+        });
+        locked.unwrap_or(source)
+    }
+
     /// In a policy, the value of a call that is the same for all runs of a cached plan.
     pub(super) fn as_constant(&self, expr: Expr) -> Expr {
         let catalog = self.catalog.as_ref().filter(|_| !self.in_policies_of.is_empty());

@@ -28,3 +28,26 @@ app> DELETE FROM t
 app> TRUNCATE t
 REVOKE ALL ON t FROM app
 app> TRUNCATE t
+CREATE TABLE jobs (id INT PRIMARY KEY, worker TEXT)
+INSERT INTO jobs VALUES (1, 'app'), (2, 'bob')
+GRANT SELECT ON t TO app
+app> SELECT id FROM jobs WHERE id = 2 FOR UPDATE
+app> SELECT id FROM jobs ORDER BY id FOR UPDATE
+REVOKE UPDATE ON jobs FROM app
+app> SELECT id FROM jobs WHERE id = 2 FOR UPDATE
+app> SELECT id FROM jobs ORDER BY id FOR UPDATE
+app> SELECT id FROM (SELECT * FROM jobs) j FOR SHARE
+GRANT UPDATE (worker) ON jobs TO app
+app> SELECT id FROM jobs LEFT JOIN t ON k = id ORDER BY id FOR UPDATE OF jobs
+app> SELECT id FROM jobs JOIN t ON k = id FOR UPDATE
+ALTER TABLE jobs ENABLE ROW LEVEL SECURITY
+CREATE POLICY shown ON jobs FOR SELECT USING (true)
+CREATE POLICY own ON jobs FOR UPDATE USING (worker = current_user)
+app> SELECT id FROM jobs ORDER BY id
+app> SELECT id FROM jobs ORDER BY id FOR UPDATE
+app> SELECT id FROM jobs WHERE id = 2
+app> SELECT id FROM jobs WHERE id = 2 FOR UPDATE
+app> SELECT id FROM (SELECT * FROM jobs) j FOR SHARE
+app> SELECT id, (SELECT count(*) FROM jobs) FROM jobs FOR UPDATE
+app> SELECT a.id, b.id FROM jobs a, jobs b ORDER BY 1, 2 FOR UPDATE OF b
+app> WITH j AS (SELECT * FROM jobs) SELECT id FROM j ORDER BY id FOR UPDATE
