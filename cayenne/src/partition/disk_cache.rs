@@ -1,6 +1,7 @@
 //! The disk as a cache of an object store, for all partitions of a process: how remote files are reached, and which of their
 //! blocks are kept. Whoever owns it measures the partitions, and [evicts](Partition::evict) and [fills](Partition::fill) files.
 
+use std::collections::HashSet;
 use std::fmt::Debug;
 use std::io;
 use std::ops::Range;
@@ -60,6 +61,8 @@ pub struct DiskCache {
     last_read: parking_lot::Mutex<Option<Instant>>,
     /// One request of filling goes on beside them, or a stream of queries would keep its own files from being filled.
     beside_queries: Mutex<()>,
+    /// The folders and files whose objects were missing or corrupt when they were read. A copy verifies these first.
+    pub(crate) suspects: parking_lot::Mutex<HashSet<(String, Uuid)>>,
 }
 
 /// Counts a foreground read until it is dropped.
@@ -82,6 +85,7 @@ impl DiskCache {
             waiting: watch::Sender::new(0),
             last_read: parking_lot::Mutex::default(),
             beside_queries: Mutex::default(),
+            suspects: parking_lot::Mutex::default(),
         })
     }
 

@@ -101,8 +101,10 @@ impl RemoteReader {
     /// transit.
     pub(crate) async fn fetch(&self, blocks: Range<u64>, priority: ReadPriority) -> Result<Bytes> {
         let (cache, folder) = (self.inner.disk_cache(&self.file)?, self.remote.folder.lock().clone());
-        let corrupt =
-            |what: &str| damaged(&self.inner, &self.file.name, format!("its object in {} {what}", folder.folder));
+        let corrupt = |what: &str| {
+            cache.suspects.lock().insert((folder.folder.clone(), self.file.id));
+            damaged(&self.inner, &self.file.name, format!("its object in {} {what}", folder.folder))
+        };
         let _waiting = (priority == ReadPriority::Foreground).then(|| cache.waiting());
         for _ in 0..2 {
             let bytes = match cache.store.read(&folder, self.file.id, blocks.clone(), priority).await {

@@ -323,6 +323,25 @@ async fn a_corrupt_object_is_a_corrupt_file_that_a_replica_repairs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_fetches_only_the_objects_that_are_still_corrupt() {
+    let dirs: [TempDir; 4] = std::array::from_fn(|_| TempDir::new().unwrap());
+    let (owner, store) = stored(dirs[0].path(), 2, uncached()).await;
+    let cache = store.cache(0);
+    let first = copy(&owner, dirs[1].path(), Arc::clone(&cache), uncached()).await.unwrap();
+    let (all, file) = (first.remote_bytes(), first.cached_files()[0]);
+    let valid = store.get(file.id).unwrap();
+    store.corrupt(file.id);
+    count(&first, &[0, 1]).await.unwrap_err();
+
+    let repaired = copy(&owner, dirs[2].path(), Arc::clone(&cache), uncached()).await.unwrap();
+    assert_eq!((repaired.remote_bytes(), count(&repaired, &[0, 1]).await.unwrap()), (all - file.bytes, 2 * ROWS));
+
+    store.files.lock().unwrap().insert(file.id, valid);
+    let healed = copy(&owner, dirs[3].path(), cache, uncached()).await.unwrap();
+    assert_eq!((healed.remote_bytes(), count(&healed, &[0, 1]).await.unwrap()), (all, 2 * ROWS));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn optimize_erases_deleted_rows_of_remote_files() {
     let dir = TempDir::new().unwrap();
     let (partition, store) = stored(dir.path(), 2, uncached()).await;

@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use super::{
     Assignment, Duty, PartitionHost, Wanted,
-    disk_cache::journal_folder,
+    disk_cache::{journal_folder, may_open_early},
     open, publish,
     slot::{Slot, Store},
 };
@@ -60,7 +60,7 @@ impl PartitionHost {
 
     fn order_of(&self, assignment: &Assignment) -> Option<CopyOrder> {
         let copy = assignment.to_copy()?;
-        let journal = journal_folder(assignment).filter(|_| self.may_open_early(assignment));
+        let journal = journal_folder(assignment).filter(|_| may_open_early(assignment));
         // Nobody serves a partition that is its own already.
         Some(CopyOrder { copy, journal, is_urgent: assignment.is_urgent() || assignment.duty == Duty::Hold })
     }

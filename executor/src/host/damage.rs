@@ -81,9 +81,6 @@ impl PartitionHost {
             else {
                 continue;
             };
-            if slot.partition().is_ok_and(|partition| partition.has_corrupt_remote_file()) {
-                self.disk_cache.distrusted.lock().insert(slot.id);
-            }
             // Damage that stays must not excuse all other failures for ever.
             if assignment.is_protected() || slot.hindrance().is_none() {
                 *self.damaged_at.lock() = Some(Instant::now());

@@ -6,6 +6,7 @@ use ancho_core::error::Error;
 
 use super::{
     Assignment, PartitionHost,
+    disk_cache::may_open_early,
     scrub::find_spares,
     slot::{Slot, Store},
 };
@@ -50,9 +51,6 @@ impl PartitionHost {
         }
         tracing::warn!(%reason, "a partition is restored from the object store");
         if let Store::Open(partition) = slot.store() {
-            if partition.has_corrupt_remote_file() {
-                self.disk_cache.distrusted.lock().insert(slot.id);
-            }
             self.leave_alone(&partition).await;
             let (dir, aside) = (slot.dir.clone(), self.aside_of(slot));
             let closed = tokio::task::spawn_blocking(move || {
@@ -99,7 +97,7 @@ impl PartitionHost {
             aside: self.aside_of(slot),
             options: self.options.partitions.clone(),
             cold_tier: self.cold_tier(assignment.table_id),
-            opens_early: self.may_open_early(assignment),
+            opens_early: may_open_early(assignment),
         };
         let (host, hindered) = (Arc::downgrade(self), Arc::clone(slot));
         let tell = move |hindrance: Error| {

@@ -223,11 +223,8 @@ impl Job {
         spares: Option<&Arc<Spares>>,
     ) -> Result<Partition> {
         let Wanted { partition, snapshot, dir, aside, options, cold_tier, .. } = &self.wanted;
-        // After any corrupt manifest or file, only a whole download shows that a start can be used.
-        let is_doubted =
-            spares.is_some() || self.failure.lock().as_ref().is_some_and(|error| error.kind == ErrorKind::Corrupt);
-        let cache =
-            (self.wanted.opens_early && std::ptr::eq(start, snapshot) && !is_doubted).then_some(&snapshots.disk_cache);
+        // Also after a failure, since the partition may exceed the disk. A fallback is downloaded whole.
+        let cache = (self.wanted.opens_early && std::ptr::eq(start, snapshot)).then_some(&snapshots.disk_cache);
         let source = snapshots.files_through(&start.location, &start.folder, cache, spares)?;
         let own = Arc::clone(&source);
         let failed = |e| own.failed("restoring a partition", e);

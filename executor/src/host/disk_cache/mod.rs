@@ -10,7 +10,7 @@ pub mod plan;
 mod report;
 mod work;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use ancho_core::ids::PartitionId;
 use cayenne::StoreFolder;
@@ -26,8 +26,6 @@ pub(super) struct CacheState {
     limit: Mutex<Option<u64>>,
     /// A partition with remote files has come, or the limit has changed.
     pub(super) changed: Notify,
-    /// Partitions that had a corrupt object. Restoring or copying them fetches all files, which finds other sources.
-    pub(super) distrusted: Mutex<HashSet<PartitionId>>,
     /// Partitions that may go back to the executor that handed them over, and their versions then.
     borrowed: Mutex<HashMap<PartitionId, u64>>,
 }
@@ -39,15 +37,15 @@ impl PartitionHost {
         self.disk_cache.changed.notify_one();
     }
 
-    /// Whether a restore or a copy of a partition may leave files in the store.
-    pub(super) fn may_open_early(&self, assignment: &Assignment) -> bool {
-        assignment.tuning.memory_bound.is_none() && !self.disk_cache.distrusted.lock().contains(&assignment.partition)
-    }
-
     /// A cold tier keeps the disk free by itself.
     fn may_evict(&self, assignment: &Assignment) -> bool {
         assignment.tuning.memory_bound.is_none() && self.cold_tier(assignment.table_id).is_none()
     }
+}
+
+/// Whether a restore or a copy of a partition may leave files in the store.
+pub(super) fn may_open_early(assignment: &Assignment) -> bool {
+    assignment.tuning.memory_bound.is_none()
 }
 
 /// The folder of a partition's journal.

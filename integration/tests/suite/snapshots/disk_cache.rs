@@ -200,6 +200,7 @@ mod full {
     mod released;
 
     use super::*;
+    use crate::snapshots::wait_for_rows;
 
     #[test]
     fn a_purge_deletes_the_evicted_files_of_superseded_versions() {
@@ -293,6 +294,29 @@ mod full {
             for executor in ["executor-1", "executor-2"] {
                 ensure!(!cluster.log(executor)?.contains("is lost"), "{executor}");
             }
+            cluster.stop().await
+        });
+    }
+
+    #[test]
+    fn an_object_that_is_put_back_heals_its_partition() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let store = tempfile::tempdir()?;
+            let builder = ProcessBuilder::default().executors(1).executor_flags(SMALL_CACHE);
+            let (cluster, client) = start(builder, &in_folder(store.path())).await?;
+            let rows = load(&client, "t", 1, "").await?;
+            wait_for_files(&cluster, 0, 0).await?;
+            let object = store.path().join(large_files(store.path())?.pop().context("an object")?.0);
+            let elsewhere = store.path().join("elsewhere");
+            fs::rename(&object, &elsewhere)?;
+            ensure!(client.query("SELECT max(s) FROM t WHERE k % 2 = 0").await.is_err());
+            wait_for_rows(&client, 1, "system.partitions WHERE hindrance LIKE '%is lost%'").await?;
+
+            fs::rename(&elsewhere, &object)?;
+            let read = || async { contents(&client, "t").await.map(Some) };
+            ensure!(wait_until("the rows", PATIENCE, read).await? == rows);
+            ensure!(client.update("DELETE FROM t WHERE k <= 100").await? == 100);
             cluster.stop().await
         });
     }
