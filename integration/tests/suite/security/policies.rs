@@ -1,4 +1,6 @@
 //! Row policies: PostgreSQL's answers, and nothing that tells of the hidden rows and columns.
+mod failing_expressions;
+
 use std::sync::Arc;
 
 use ancho_core::error::ErrorKind;

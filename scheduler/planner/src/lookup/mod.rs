@@ -38,6 +38,7 @@ pub use self::{
 use crate::{
     catalog::{reads_outside_state, table::scanned_table},
     distribute::topology::Topology,
+    optimizer::policy_barriers,
 };
 
 /// See the module.
@@ -78,7 +79,7 @@ impl LookupPlan {
         table: Option<&Arc<Table>>,
     ) -> Option<Self> {
         let uuids = parameters::cast_to_uuid(&plan, parameters).ok()?;
-        let plan = session.optimize(&parameters::without_lists(plan).ok()?).ok()?;
+        let plan = session.optimize(&parameters::without_lists(plan).ok()?).and_then(policy_barriers::lift).ok()?;
         let (mut above, leaf) = chain(&plan);
         let mut steps = Steps::default();
         let scan = match (leaf, table) {
@@ -109,7 +110,7 @@ impl LookupPlan {
         if !is_reusable(&plan, &parameters) {
             return None;
         }
-        let plan = canonicalize_keys(session.optimize(&plan).ok()?).ok()?;
+        let plan = canonicalize_keys(session.optimize(&plan).and_then(policy_barriers::lift).ok()?).ok()?;
         let (above, leaf) = chain(&plan);
         if !matches!(leaf, LogicalPlan::TableScan(scan) if is_stored(scan, table)) {
             return None;

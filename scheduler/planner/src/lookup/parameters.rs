@@ -18,7 +18,7 @@ pub(crate) fn position(placeholder: &Placeholder, parameters: &Schema) -> Option
 }
 
 /// The parameter that an operand is, and whether it is cast to `UUID`, as any string is that meets one.
-pub(super) fn operand(expr: &Expr) -> Option<(&Placeholder, bool)> {
+pub(crate) fn operand(expr: &Expr) -> Option<(&Placeholder, bool)> {
     match expr {
         Expr::Placeholder(placeholder) => Some((placeholder, false)),
         Expr::ScalarFunction(call) if call.name() == uuids::CAST => match call.args.as_slice() {

@@ -2,7 +2,9 @@
 use datafusion::{error::Result, execution::SessionState, logical_expr::LogicalPlan, optimizer::Optimizer};
 use datafusion_distributed::DistributedConfig;
 
-use super::{cost::size::Cluster, hints::is_enabled, join_selection, reduce::exchanges::Exchanges, rules};
+use super::{
+    cost::size::Cluster, hints::is_enabled, join_selection, policy_barriers, reduce::exchanges::Exchanges, rules,
+};
 use crate::{distribute::topology::Topology, statistics::Estimator};
 
 /// Most joins of a plan that is costed. Estimating all of them takes quadratic time.
@@ -44,6 +46,7 @@ impl CostPhase {
     /// The plan after all logical rules. The plan was valid before, so a step that fails is only left out.
     #[must_use]
     pub fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator, session: &SessionState) -> LogicalPlan {
+        let plan = policy_barriers::lift_above_scans(plan.clone()).unwrap_or(plan);
         let mut rewritten = plan.clone();
         for &(name, rewrite) in &self.rules {
             match rewrite(rewritten.clone(), estimator, &self.exchanges) {

@@ -36,7 +36,8 @@ use datafusion::{
 
 use super::{
     bucket_lineage::column_index,
-    roll_ups::{Answer, MAX_CONDITIONS, MAX_SETS, cannot_fail, depends_on_keys, has_all_keys},
+    leakproof::cannot_fail,
+    roll_ups::{Answer, MAX_CONDITIONS, MAX_SETS, depends_on_keys, has_all_keys},
 };
 
 /// Most filters and projections between the aggregate and the scan.
@@ -95,6 +96,10 @@ impl<'a> Input<'a> {
         let filter = node.downcast_ref::<FilterExec>().filter(|_| node.fetch().is_none())?;
         let mut input = Self::of(filter.input(), depth)?;
         let predicate = input.resolve(filter.predicate()).filter(|predicate| !is_volatile(predicate))?;
+        // The filter below may be a row policy, which must run first.
+        if !input.predicates.is_empty() && !cannot_fail(&predicate, &input.scan.source().schema) {
+            return None;
+        }
         input.predicates.extend(split_conjunction(&predicate).into_iter().cloned());
         if let Some(kept) = filter.projection() {
             input.columns = kept.iter().map(|index| input.columns.get(*index).cloned()).collect::<Option<_>>()?;

@@ -3,7 +3,7 @@
 //! Conditions on keys and expressions of them are evaluated above the scan, so all such queries share one cached view.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_core::{expressions::compares, tree::Tree};
+use ancho_core::tree::Tree;
 use ancho_exec::plan::{aggregate_scan::AggregateScan, scan::CayenneScanExec};
 use ancho_semantics::{
     dialect::floats::is_key_function,
@@ -20,10 +20,7 @@ use datafusion::{
     logical_expr::Operator,
     physical_expr::{
         PhysicalExpr, ScalarFunctionExpr,
-        expressions::{
-            BinaryExpr, CaseExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, LambdaExpr, LikeExpr,
-            Literal, NotExpr,
-        },
+        expressions::{BinaryExpr, CaseExpr, CastExpr, Column, IsNotNullExpr, IsNullExpr, LambdaExpr, Literal},
         utils::conjunction,
     },
     physical_expr_common::physical_expr::is_volatile,
@@ -36,7 +33,7 @@ use datafusion::{
     },
 };
 
-use super::{bucket_lineage::column_index, cost::infallible::always_fits};
+use super::bucket_lineage::column_index;
 
 /// Each grouping set reads the view's groups once.
 pub(super) const MAX_SETS: usize = 16;
@@ -85,29 +82,6 @@ pub(super) fn has_all_keys<'a>(wanted: impl IntoIterator<Item = &'a Expr>, keys:
     };
     let wanted: Vec<usize> = wanted.into_iter().filter_map(column).collect();
     keys.iter().all(|key| wanted.contains(key))
-}
-
-/// Whether a condition over the table raises an error for no row.
-pub(super) fn cannot_fail(condition: &Expr, table: &Schema) -> bool {
-    let is_safe = |part: &Expr| {
-        if let Some(binary) = part.downcast_ref::<BinaryExpr>() {
-            return compares(*binary.op()) || binary.op().is_logic_operator();
-        }
-        if let Some(cast) = part.downcast_ref::<CastExpr>() {
-            return cast.expr().data_type(table).is_ok_and(|from| always_fits(&from, cast.cast_type()));
-        }
-        if let Some(call) = part.downcast_ref::<ScalarFunctionExpr>() {
-            return is_canonical(part) || matches!(call.name(), "lower" | "upper" | "starts_with" | "contains");
-        }
-        part.is::<Column>()
-            || part.is::<Literal>()
-            || part.is::<InListExpr>()
-            || part.is::<IsNullExpr>()
-            || part.is::<IsNotNullExpr>()
-            || part.is::<NotExpr>()
-            || part.downcast_ref::<LikeExpr>().is_some_and(|like| like.pattern().is::<Literal>())
-    };
-    condition.exists(|part| Ok(!is_safe(part))).is_ok_and(|fails| !fails)
 }
 
 /// A partial aggregate and the view that answers it. Expressions are over the table, and depend on the view's keys.

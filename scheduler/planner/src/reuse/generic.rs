@@ -30,7 +30,9 @@ use super::{
 use crate::{
     catalog::table::scanned_table,
     lookup::parameters::{are_compared_in, compared_by, is_comparison, is_simple, position, without_lists},
-    optimizer::{cost::infallible::is_infallible, rules::logical::analyze, shared::repeats},
+    optimizer::{
+        cost::infallible::is_infallible, leakproof::is_short_pattern, rules::logical::analyze, shared::repeats,
+    },
     subqueries,
 };
 
@@ -100,10 +102,13 @@ impl Generic {
     }
 
     /// Whether all patterns among these values search. One such as `'abc'` is an equality, which may prune or use an index.
+    /// A long one could fail, and so must not pass the barrier of a row policy.
     pub(super) fn takes_patterns(&self, row: &RecordBatch) -> bool {
         self.patterns.iter().all(|at| {
             let value = row.columns().get(*at).and_then(|column| ScalarValue::try_from_array(column, 0).ok());
-            value.is_some_and(|value| value.try_as_str().flatten().is_some_and(is_search_pattern))
+            value
+                .filter(is_short_pattern)
+                .is_some_and(|value| value.try_as_str().flatten().is_some_and(is_search_pattern))
         })
     }
 

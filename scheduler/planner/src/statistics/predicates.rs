@@ -262,6 +262,8 @@ impl Predicates<'_> {
                     _ => OTHER,
                 }
             }
+            // The barrier of a row policy.
+            Expr::ScalarVariable(..) => 1.0,
             Expr::ScalarFunction(call) if call.name() == Marker::Keep.name() => 1.0,
             Expr::ScalarFunction(call) if call.name() == Marker::Opaque.name() => {
                 call.args.first().map_or(OTHER, inner)

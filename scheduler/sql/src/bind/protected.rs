@@ -12,16 +12,13 @@ use ancho_core::{
     error::{Condition, Error},
     tree::{PlanTree, Tree},
 };
-use arrow::datatypes::{DataType, SchemaRef};
+use arrow::datatypes::{DataType, Field, SchemaRef};
 use datafusion::{
     catalog::Session,
-    common::{Column, ScalarValue, TableReference, internal_err, tree_node::TreeNodeRecursion},
+    common::{Column, ScalarValue, TableReference, tree_node::TreeNodeRecursion},
     datasource::{DefaultTableSource, TableProvider, provider_as_source},
     error::Result as DfResult,
-    logical_expr::{
-        ColumnarValue, Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TableSource,
-        TableType, Volatility, lit, sqlparser::ast,
-    },
+    logical_expr::{Expr, LogicalPlan, TableSource, TableType, lit, sqlparser::ast},
     physical_plan::ExecutionPlan,
 };
 use futures::future::BoxFuture;
@@ -118,27 +115,9 @@ pub fn unchecked(table: &str) -> Error {
     ))
 }
 
-/// The condition of a filter that stands above the policies of a table. The analyzer replaces it, so it never runs.
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Barrier(Signature);
-
-impl ScalarUDFImpl for Barrier {
-    fn name(&self) -> &'static str {
-        "ancho_policy_barrier"
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.0
-    }
-
-    fn return_type(&self, _: &[DataType]) -> DfResult<DataType> {
-        Ok(DataType::Boolean)
-    }
-
-    fn invoke_with_args(&self, _: ScalarFunctionArgs) -> DfResult<ColumnarValue> {
-        internal_err!("the barrier of a row policy was not analyzed")
-    }
-}
+/// The condition of a filter that stands above the policies of a table. It is a variable, which no rule can fold, and which
+/// cannot run: the planner must lift the barrier.
+const BARRIER: &str = "ancho_policy_barrier";
 
 /// Whether the node marks the rows that have passed their policies. What can fail must not move below it.
 #[must_use]
@@ -148,7 +127,7 @@ pub fn is_barrier(node: &LogicalPlan) -> bool {
     while let Expr::Alias(alias) = condition {
         condition = &alias.expr;
     }
-    matches!(condition, Expr::ScalarFunction(call) if call.func.inner().is::<Barrier>())
+    matches!(condition, Expr::ScalarVariable(field, _) if field.name() == BARRIER)
 }
 
 impl Binder<'_> {
@@ -170,7 +149,8 @@ impl Binder<'_> {
         }
         if !rules.rows.is_empty() {
             let passes = self.rule(&rules.rows, name, &rows)?;
-            let barrier = ScalarUDF::from(Barrier(Signature::nullary(Volatility::Immutable))).call(Vec::new());
+            let variable = Arc::new(Field::new(BARRIER, DataType::Boolean, false));
+            let barrier = Expr::ScalarVariable(variable, vec![BARRIER.to_owned()]);
             rows.plan = filtered(filtered(rows.plan, passes)?, barrier)?;
         }
         if rules.verdicts.is_empty() && rules.denied.is_empty() {

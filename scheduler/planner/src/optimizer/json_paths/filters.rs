@@ -16,7 +16,6 @@ use datafusion::{
     },
 };
 
-use super::provide::fenced;
 use crate::optimizer::cost::infallible::is_infallible;
 
 pub(super) fn prepare(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
@@ -37,13 +36,12 @@ fn reads_path(expr: &Expr) -> bool {
     expr.column_refs().iter().any(|column| is_path(&column.name))
 }
 
-/// Earlier rules have computed a repeated path in a projection below its filter, or fenced the documents since reading them
-/// could fail. Conditions that cannot fail pass both. The others keep their order: they move all together, and pass no fence.
+/// Earlier rules have computed a repeated path in a projection below its filter. Conditions that cannot fail pass it. The
+/// others keep their order: they move all together.
 fn below_projection(conjuncts: &[Expr], projection: &Projection) -> Result<Option<LogicalPlan>> {
     let mut definitions = HashMap::new();
     for (column, expr) in projection.schema.columns().into_iter().zip(&projection.expr) {
-        let defined = fenced(expr).filter(|inner| is_path(&inner.name)).cloned().map(Expr::Column);
-        let defined = defined.unwrap_or_else(|| unaliased(expr).clone());
+        let defined = unaliased(expr).clone();
         if defined.try_as_col().is_some() || (reads_path(&defined) && !defined.is_volatile()) {
             definitions.insert(column, defined);
         }

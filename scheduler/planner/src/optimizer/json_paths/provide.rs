@@ -3,10 +3,7 @@
 //! Computing that column cannot fail, and it is NULL where the document is. So it may pass filters, policies and outer joins.
 use std::sync::Arc;
 
-use ancho_semantics::{
-    functions::{json::ConstantPath, marker::Marker},
-    workarounds::logical::unaliased,
-};
+use ancho_semantics::{functions::json::ConstantPath, workarounds::logical::unaliased};
 use ancho_types::json_paths::{Lookup, Part, PathColumn, is_json};
 use datafusion::{
     common::{Column, DFSchema},
@@ -121,9 +118,9 @@ impl<'a> Provider<'a> {
     }
 
     fn in_projection(&mut self, node: &Projection, position: usize, wanted: &Wanted, depth: usize) -> Result<Provided> {
-        let (fenced, defined) = (fenced(&node.expr[position]), unaliased(&node.expr[position]));
+        let defined = unaliased(&node.expr[position]);
         let mut wanted = wanted.clone();
-        let source = match (fenced.or(defined.try_as_col()), ConstantPath::of(defined), &mut wanted) {
+        let source = match (defined.try_as_col(), ConstantPath::of(defined), &mut wanted) {
             (Some(column), ..) => column,
             (None, Some(part), Wanted::Text { keys, lookup }) if part.continues_with(keys, *lookup) => {
                 *lookup = part.lookup.max(*lookup);
@@ -135,12 +132,7 @@ impl<'a> Provider<'a> {
         };
         let mut input = [node.input.as_ref().clone()];
         let Some(added) = self.in_one_of(&mut input, source, &wanted, depth)? else { return Ok(None) };
-        let (name, column) = (added.name.clone(), Expr::Column(added.clone()));
-        // What is computed from it may fail, and must not see the rows that a policy hides.
-        let expr = match fenced {
-            Some(_) => Marker::Fence.call(vec![column]).alias_qualified(added.relation, added.name),
-            None => column,
-        };
+        let (name, expr) = (added.name.clone(), Expr::Column(added));
         let mut exprs = node.expr.clone();
         if !exprs.contains(&expr) {
             if node.schema.has_column_with_unqualified_name(&name) {
@@ -174,10 +166,4 @@ impl<'a> Provider<'a> {
 
 fn named(plan: &LogicalPlan, name: &str) -> Result<Column> {
     plan.schema().qualified_field_with_unqualified_name(name).map(Column::from)
-}
-
-/// The column that an output of a projection passes on through a fence.
-pub(super) fn fenced(expr: &Expr) -> Option<&Column> {
-    let Expr::ScalarFunction(call) = unaliased(expr) else { return None };
-    call.args.first().filter(|_| call.name() == Marker::Fence.name())?.try_as_col()
 }

@@ -5,11 +5,14 @@
 //! join), the filter ends up on the wrong column, and rows that should come out are dropped. This rule asks the nodes
 //! the same questions as the engine's, except for the way of a column through a node, which it knows itself
 //! ([`routes`]), by index.
+//!
+//! Any filter or join may be a row policy, so a condition that can fail moves into neither.
 mod routes;
 
 use std::sync::Arc;
 
 use ancho_core::tree::Tree;
+use ancho_exec::plan::scan::CayenneScanExec;
 use ancho_semantics::workarounds::casts::is_unsafe_in_scan;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
@@ -28,10 +31,12 @@ use datafusion::{
         filter_pushdown::{
             ChildFilterPushdownResult, ChildPushdownResult, FilterPushdownPhase, FilterPushdownPropagation, PushedDown,
         },
+        joins::HashJoinExec,
     },
 };
 
 use self::routes::Route;
+use super::leakproof::cannot_fail;
 use crate::{catalog::postgres, distribute::gather::GatherExec};
 
 type Filter = Arc<dyn PhysicalExpr>;
@@ -128,7 +133,15 @@ fn push_into(
 ) -> Result<(Arc<dyn ExecutionPlan>, Answers)> {
     let is_scan = child.children().is_empty();
     let leaves_scheduler = is_scan || child.is::<GatherExec>();
+    let is_barrier = match phase {
+        FilterPushdownPhase::Pre => child.is::<FilterExec>() || child.is::<HashJoinExec>(),
+        // Only scans evaluate a dynamic filter, and that of a stored table ignores the parts that can fail.
+        FilterPushdownPhase::Post => is_scan && !child.is::<CayenneScanExec>(),
+    };
     let may_take = |filter: &Filter| -> Result<bool> {
+        if is_barrier && !cannot_fail(filter, &child.schema()) {
+            return Ok(false);
+        }
         let stays = leaves_scheduler && filter.exists(|part| Ok(postgres::is_physical_call(part.as_ref())))?;
         Ok(!(stays || (is_scan && is_unsafe_in_scan(filter, &child.schema())?)))
     };

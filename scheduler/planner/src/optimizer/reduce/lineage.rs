@@ -178,7 +178,7 @@ fn is_barrier(node: &LogicalPlan) -> bool {
     let is_sort = |below: &LogicalPlan| -> Result<bool> { Ok(matches!(below, LogicalPlan::Sort(_))) };
     let may_see_order = matches!(node, LogicalPlan::Aggregate(_) | LogicalPlan::Window(_))
         && !matches!(node.exists(is_sort), Ok(false));
-    may_see_order || !is_deterministic(node)
+    may_see_order || !is_deterministic(node) || ancho_sql::passes::is_barrier(node)
 }
 
 /// Whether an aggregate has no grouping sets, so that its output is its group keys and then its aggregates.

@@ -18,7 +18,7 @@ use datafusion::{
 };
 
 pub use self::table::PHASES;
-use super::{hints::is_enabled, reduce::exchanges::Exchanges};
+use super::{hints::is_enabled, policy_barriers, reduce::exchanges::Exchanges};
 use crate::{refusal::PlanResult, statistics::Estimator};
 
 type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
@@ -119,7 +119,8 @@ pub(crate) fn session_builder(colocate: bool) -> SessionStateBuilder {
             Step::Analyze(make) => analyzer.extend(make()),
             Step::Logical(make) => logical.push(make()),
             Step::DataFusion => {
-                logical.extend(library.extract_if(.., |rule| rule.name() == entry.name).next().map(fenced))
+                let rule = library.extract_if(.., |rule| rule.name() == entry.name).next();
+                logical.extend(rule.map(fenced).map(policy_barriers::guarded));
             }
             _ => {}
         }
