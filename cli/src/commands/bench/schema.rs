@@ -138,9 +138,15 @@ impl Bench<'_> {
         let sum = (1..=visible).map(|n| n * TENANTS % 1000).sum();
         let (mut scans, mut lookups) = ([vec![], vec![]], [vec![], vec![]]);
         for run in 0..=i64::from(self.args.repeat) {
-            for (side, (engine, filter)) in sides.iter_mut().enumerate() {
-                let scan = format!("SELECT sum(amount) FROM large WHERE amount < {}{filter}", 1000 + run);
-                scans[side].push(milliseconds(expect_integers(engine, &scan, &[sum])).await?);
+            // The sides take turns at going first, since the other one then finds warm caches.
+            let mut times = [0.0; 2];
+            for (n, side) in (4 * run..).zip([0, 1, 1, 0]) {
+                let (engine, filter) = &mut sides[side];
+                let scan = format!("SELECT sum(amount) FROM large WHERE amount < {}{filter}", 1000 + n);
+                times[side] += milliseconds(expect_integers(engine, &scan, &[sum])).await? / 2.0;
+            }
+            for (all, mean) in scans.iter_mut().zip(times) {
+                all.push(mean);
             }
             // Each look-up has a key of its own, so that neither side warms a cache for the other.
             let mut totals = [0.0; 2];
