@@ -41,6 +41,8 @@ pub enum Fault {
     Answers(u16),
     /// It answers everything with 404 and this body.
     NotFound(&'static str),
+    /// It takes only this session token in lower case, which it keeps from a server that checks no signatures.
+    WantsToken(&'static str),
     /// It answers every second conditional write with this status, without making it.
     Stumbles(u16),
     /// It says with this status that a condition does not hold.
@@ -319,6 +321,9 @@ impl Shared {
             Fault::Answers(status) => return say(client, status).await,
             Fault::NotFound(_) if head.starts_with("HEAD ") => return say(client, 404).await,
             Fault::NotFound(text) => return say_why(client, 404, text).await,
+            Fault::WantsToken(token) if header(&lower, "x-amz-security-token") != Some(token) => {
+                return say_why(client, 400, "<Error><Code>ExpiredToken</Code></Error>").await;
+            }
             Fault::Stumbles(status) if conditional && count() % 2 == 0 => return say(client, status).await,
             Fault::ForbidsWritesAfter(writes) if is_write && count() >= writes => return say(client, 403).await,
             Fault::HalvesUploads => body.truncate(length / 2),
@@ -333,7 +338,10 @@ impl Shared {
         server.set_nodelay(true)?;
         // One request per connection: the server ends it, and thereby the answer.
         let (line, headers) = head.split_once("\r\n").context("a request line")?;
-        let dropped = ["connection:", "authorization: bearer"];
+        let dropped: &[&str] = match fault {
+            Fault::WantsToken(_) => &["connection:", "authorization:", "x-amz-security-token:"],
+            _ => &["connection:", "authorization: bearer"],
+        };
         let kept = headers
             .split("\r\n")
             .filter(|header| !dropped.iter().any(|start| header.to_ascii_lowercase().starts_with(start)));

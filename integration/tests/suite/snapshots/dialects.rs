@@ -134,6 +134,34 @@ fn n07_n17_a_publication_is_whole_or_not_listed_whatever_happens_beside_it() {
     });
 }
 
+#[test]
+fn a_renewed_session_token_reaches_the_clients_that_are_open() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = S3Server::start_with(false).await?;
+        let proxy = StoreProxy::start(&server.address()).await?;
+        let secrets = tempfile::tempdir()?;
+        let renew = |token: &'static str| {
+            proxy.set(Fault::WantsToken(token));
+            std::fs::write(secrets.path().join("STS"), token)
+        };
+        renew("first")?;
+        let builder = ProcessBuilder::default().executors(1).s3(&server, &proxy.endpoint());
+        let cluster = builder.env("ANCHO_SECRETS_DIR", &secrets.path().to_string_lossy()).start().await?;
+        let client = cluster.client(0)?;
+        let params = "s3_key: key, s3_secret: '${env:AWS_SECRET_ACCESS_KEY}', s3_session_token: '${secrets:STS}'";
+        let state = format!("location: 's3://{}/state', params: {{{params}}}", S3Server::BUCKET);
+        client.apply(&format!("runtime: {{state: {{{state}}}}}")).await?;
+        fill(&client, "first_rows", 100, "").await?;
+
+        renew("second")?;
+        // These wait for the scheduler's client of the catalog, and for the executor's of the journals.
+        fill(&client, "second_rows", 100, "").await?;
+        ensure!(contents(&client, "second_rows").await? == contents(&client, "first_rows").await?);
+        cluster.stop().await
+    });
+}
+
 /// Google has no server to run here: its client talks to the S3 server, and the proxy calls that one's tags generations.
 #[test]
 fn the_client_of_google_cloud_storage_publishes_restores_and_mirrors() {

@@ -1,6 +1,7 @@
 //! The stores that files are read from and written to: the local file system, S3, Google Cloud Storage and Azure. A store
 //! is reached as its source says or, where that says nothing, as the environment of the process says.
 mod aws;
+mod cloud;
 mod conditional;
 mod counted;
 mod errors;
@@ -9,6 +10,7 @@ mod head;
 mod mock_tests;
 mod new_file;
 mod odd_keys;
+mod renewing;
 mod s3;
 mod single_deletes;
 mod source_file;
@@ -35,7 +37,7 @@ pub use self::{
     aws::{AwsClient, AwsRefusal, is_aws_name},
     vended::{Credential, Vendor, open_vended},
 };
-pub(crate) use self::{counted::Counted, s3::bucket_builder, single_deletes::with_single_deletes};
+pub(crate) use self::{cloud::open_cloud, counted::Counted, s3::bucket_builder, single_deletes::with_single_deletes};
 pub use self::{
     errors::store_error,
     head::head,
@@ -69,7 +71,7 @@ pub fn open_location(location: &Location, options: &S3Options) -> Result<Arc<dyn
     match location {
         Location::File(_) => Ok(Arc::new(LocalFileSystem::new())),
         Location::S3 { bucket, .. } => s3::build(bucket, bucket_builder(bucket, options)?.with_http_connector(http)),
-        Location::Cloud(cloud) => cloud.client(RetryConfig::default(), http),
+        Location::Cloud(cloud) => open_cloud(cloud, RetryConfig::default(), http),
         Location::Remote(_) => Err(Error::invalid(format!("{location} is not in a file system or object store"))),
     }
 }

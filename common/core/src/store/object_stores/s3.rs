@@ -2,11 +2,11 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use object_store::{
-    ClientConfigKey, ObjectStore,
-    aws::{AmazonS3Builder, AmazonS3ConfigKey as Key},
+    ClientConfigKey, ObjectStore, StaticCredentialProvider,
+    aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential, AwsCredentialProvider},
 };
 
-use super::NetworkConnector;
+use super::{NetworkConnector, aws::check_credential, renewing::renewing};
 use crate::{
     runtime::error::{Error, Result},
     table::source::{S3Options, Secret, secret::lookup},
@@ -20,7 +20,26 @@ pub(crate) fn bucket_builder(name: &str, options: &S3Options) -> Result<AmazonS3
     let variables: BTreeMap<String, String> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .collect();
-    Ok(configure(options, &variables)?.with_bucket_name(name).with_http_connector(NetworkConnector::new()))
+    let builder = configure(options, &variables)?.with_bucket_name(name).with_http_connector(NetworkConnector::new());
+    let stated = [&options.key, &options.secret, &options.session_token].into_iter().flatten();
+    let renewable: Vec<Secret> = stated.filter(|secret| secret.is_renewable()).cloned().collect();
+    // Without a key, the client uses the credentials of the machine, and renews them itself.
+    if renewable.is_empty() || builder.get_config_value(&Key::AccessKeyId).is_none() {
+        return Ok(builder);
+    }
+    let options = options.clone();
+    let read = move || renewable.iter().map(Secret::resolve).collect::<Result<Vec<String>>>();
+    Ok(builder.with_credentials(renewing(read, move || credentials(&configure(&options, &variables)?))?))
+}
+
+fn credentials(builder: &AmazonS3Builder) -> Result<AwsCredentialProvider> {
+    let credential = AwsCredential {
+        key_id: builder.get_config_value(&Key::AccessKeyId).unwrap_or_default(),
+        secret_key: builder.get_config_value(&Key::SecretAccessKey).unwrap_or_default(),
+        token: builder.get_config_value(&Key::Token),
+    };
+    check_credential(&credential)?;
+    Ok(Arc::new(StaticCredentialProvider::new(credential)))
 }
 
 pub(super) fn build(name: &str, builder: AmazonS3Builder) -> Result<Arc<dyn ObjectStore>> {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{address::Address, events::S3Object, store::SnapshotStore};
 use crate::{
     runtime::error::{Error, Result},
-    store::object_stores::{Counted, bucket_builder, with_single_deletes},
+    store::object_stores::{Counted, bucket_builder, open_cloud, with_single_deletes},
     table::source::{FileFormat, Location, S3Options, SourceSpec, cloud::Cloud, prefix::snapshot_prefix, s3_options},
 };
 
@@ -130,9 +130,8 @@ impl SnapshotLocation {
     pub fn open(&self) -> Result<SnapshotStore> {
         match &self.place {
             Location::Cloud(cloud) => {
-                let (client, prefix) =
-                    cloud.open(retry_config(DEFAULT_TIMEOUT), Counted(ReqwestConnector::default()))?;
-                Ok(SnapshotStore::bucket(client, prefix, self.to_string()))
+                let client = open_cloud(cloud, retry_config(DEFAULT_TIMEOUT), Counted(ReqwestConnector::default()))?;
+                Ok(SnapshotStore::bucket(client, cloud.prefix().map_err(Error::invalid)?, self.to_string()))
             }
             Location::Remote(_) => Err(Error::invalid(format!("{self} cannot hold snapshots"))),
             Location::File(path) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),

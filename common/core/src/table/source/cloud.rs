@@ -1,12 +1,10 @@
 //! Locations in Google Cloud Storage (`gs://bucket/prefix`) and Azure (`abfss://container@account.dfs.core.windows.net/prefix`,
 //! `abfs://container/prefix`). Parameters have the client library's names behind `gcs_` or `azure_`; what they leave open comes
 //! from the standard variables of the environment.
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use object_store::{
-    ObjectStore, RetryConfig,
     azure::{AzureConfigKey, MicrosoftAzureBuilder},
-    client::HttpConnector,
     gcp::{GoogleCloudStorageBuilder, GoogleConfigKey},
     path::Path,
 };
@@ -124,19 +122,12 @@ impl Cloud {
         Self { url: format!("{}/{folder}", self.url), params: self.params.clone() }
     }
 
-    /// A client of the bucket or container, and the prefix in it.
-    pub(crate) fn open(&self, retry: RetryConfig, http: impl HttpConnector) -> Result<(Arc<dyn ObjectStore>, Path)> {
-        Ok((self.client(retry, http)?, self.prefix().map_err(Error::invalid)?))
-    }
-
-    /// A client of the bucket or container.
-    pub(crate) fn client(&self, retry: RetryConfig, http: impl HttpConnector) -> Result<Arc<dyn ObjectStore>> {
-        if self.is_google() {
-            let builder = self.google()?.with_retry(retry).with_http_connector(http);
-            return Ok(Arc::new(builder.build().map_err(|e| self.unfit(&e))?));
-        }
-        let builder = self.azure()?.with_retry(retry).with_http_connector(http);
-        Ok(Arc::new(builder.build().map_err(|e| self.unfit(&e))?))
+    /// What can change while this process runs: the secrets that come from files, and the contents of the local files.
+    pub(crate) fn renewable_values(&self) -> Result<Vec<String>> {
+        let secrets = self.params.values().filter(|value| value.is_renewable()).map(Secret::resolve);
+        // The client says what is wrong with a file.
+        let content = |path: String| std::fs::read_to_string(path).unwrap_or_default();
+        secrets.chain(self.local_files().map(|path| path.resolve().map(content))).collect()
     }
 
     pub(crate) fn google(&self) -> Result<GoogleCloudStorageBuilder> {
@@ -163,7 +154,7 @@ impl Cloud {
         self.url.starts_with("gs://")
     }
 
-    fn prefix(&self) -> Result<Path, String> {
+    pub(crate) fn prefix(&self) -> Result<Path, String> {
         let url = Url::parse(&self.url).ok().filter(|url| url.has_host() && !self.url.contains(['*', '?', '[', '#']));
         let prefix = url.and_then(|url| Path::from_url_path(url.path()).ok());
         prefix.ok_or_else(|| format!("`{}` is no prefix in a bucket or container: name one", self.url))

@@ -54,6 +54,11 @@ impl Secret {
         !found.is_empty() && found.iter().map(|(span, _)| span.len()).sum::<usize>() == self.0.len()
     }
 
+    /// Whether its value can change while this process runs, since a part of it comes from a file.
+    pub(crate) fn is_renewable(&self) -> bool {
+        references(&self.0).is_ok_and(|found| found.iter().any(|(_, name)| std::env::var_os(name).is_none()))
+    }
+
     /// Whether it is a database's URL whose password, if it has one, is a reference.
     pub(crate) fn is_url_without_secret(&self) -> bool {
         let Ok(text) = self.resolve_with(|_| Some(String::new())) else { return false };
