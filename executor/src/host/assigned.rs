@@ -69,7 +69,11 @@ impl Assigned {
     /// # Errors
     /// They build on something that is not known here. Nothing has changed then; only a new session helps.
     pub fn change(&mut self, changes: proto::AssignmentChanges) -> Result<()> {
-        let tables: BTreeMap<u64, proto::AssignedTable> = changes.tables.into_iter().map(|t| (t.table_id, t)).collect();
+        // A received schema is a slice that keeps the whole receive buffer, which is as large as all definitions.
+        let detached = |table: proto::AssignedTable| {
+            (table.table_id, proto::AssignedTable { schema: table.schema.to_vec().into(), ..table })
+        };
+        let tables: BTreeMap<u64, proto::AssignedTable> = changes.tables.into_iter().map(detached).collect();
         let mut partitions = Vec::with_capacity(changes.partitions.len());
         for change in changes.partitions {
             let mut assignment = change.assignment.unwrap_or_default();
@@ -188,6 +192,18 @@ mod tests {
         let update = assigned.take(false);
         assert_eq!(update.partitions.iter().map(|p| p.partition_id).collect::<Vec<_>>(), [7, 8]);
         assert_eq!(update.removed, Some(vec![PartitionId(1000)]));
+    }
+
+    #[test]
+    fn assignments_do_not_keep_the_receive_buffer() {
+        let mut changes = whole(2);
+        changes.tables[0].schema = vec![7_u8; 1 << 20].into();
+        let received = changes.tables[0].schema.clone();
+        changes.tables[0].schema = received.slice(..8);
+        let mut assigned = Assigned::default();
+        assigned.change(changes).unwrap();
+        assert!(received.is_unique());
+        assert_eq!(assigned.take(true).partitions[1].schema.to_vec(), [7_u8; 8]);
     }
 
     #[test]
