@@ -5,7 +5,7 @@ use std::{
     fs::{self, File},
     io::{self, Write},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Weak},
 };
 
 use ancho_core::{
@@ -42,6 +42,9 @@ pub(super) struct Holdings {
     pub(super) tables: BTreeMap<PartitionId, TableId>,
     /// For a restore into a state that does not have these tables.
     pub(super) definitions: BTreeMap<TableId, String>,
+    /// What `definitions` were last compared with. It stays the same from one commit to the next.
+    #[serde(skip)]
+    compared: Weak<Lineage>,
     /// The file has something else.
     #[serde(skip)]
     unsaved: bool,
@@ -62,7 +65,8 @@ impl Holdings {
             self.unsaved |= tables != self.tables;
             self.tables = tables;
         }
-        if self.definitions != lineage.definitions {
+        let former = std::mem::replace(&mut self.compared, Arc::downgrade(lineage));
+        if !former.ptr_eq(&self.compared) && self.definitions != lineage.definitions {
             self.definitions.clone_from(&lineage.definitions);
             self.unsaved = true;
         }

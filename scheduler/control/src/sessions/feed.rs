@@ -17,7 +17,7 @@ use super::{
     assignments::{Duty, assigned_partition, assigned_table, duties, is_redefined, replays},
     relevance::snapshot_differs,
 };
-use crate::state::{ClusterState, CommitRecord, Journal, Move, Partition, Table};
+use crate::state::{ClusterState, CommitRecord, Journal, KeptLineage, Move, Partition, Table};
 
 /// A message ends with the first partition that takes it beyond this.
 pub const MESSAGE_BYTES: usize = 1 << 20;
@@ -116,7 +116,7 @@ pub struct Feed {
     due: Due,
     /// The next message begins anew.
     whole: bool,
-    lineage: Lineage,
+    lineage: KeptLineage,
     /// The definitions in the lineage may have changed.
     lineage_is_stale: bool,
     sequence: u64,
@@ -135,7 +135,7 @@ impl Feed {
             pending: BTreeSet::new(),
             due: Due::Nothing,
             whole: true,
-            lineage: Lineage::default(),
+            lineage: KeptLineage::default(),
             lineage_is_stale: true,
             sequence: 0,
             examined: 0,
@@ -157,7 +157,7 @@ impl Feed {
     /// The history that the executor was told last.
     #[must_use]
     pub fn lineage(&self) -> &Lineage {
-        &self.lineage
+        self.lineage.get()
     }
 
     /// How many times an assignment was compared with what the executor knows: the measure of this session's work.
@@ -288,13 +288,9 @@ impl Feed {
     pub fn messages(&mut self) -> Vec<Down> {
         let Some(state) = self.state.clone() else { return Vec::new() };
         let mut messages = Vec::new();
-        if self.lineage_is_stale || self.due == Due::Now {
-            let lineage = state.lineage(&self.executor);
-            if lineage != self.lineage {
-                // A history has no part that JSON cannot hold.
-                messages.push(Down::Lineage(serde_json::to_string(&lineage).unwrap_or_default()));
-                self.lineage = lineage;
-            }
+        if (self.lineage_is_stale || self.due == Due::Now) && self.lineage.update(&state, &self.executor) {
+            // A history has no part that JSON cannot hold.
+            messages.push(Down::Lineage(serde_json::to_string(self.lineage.get()).unwrap_or_default()));
         }
         let changes = self.changes(&state);
         messages.extend(self.pieces(changes).into_iter().map(Down::AssignmentChanges));

@@ -128,7 +128,7 @@ pub use partitions::Partitions;
 pub use positions::FIRST_POSITION;
 pub use positions::{PositionUpdate, Subscription};
 pub use reads::{MAX_RESERVATION_MS, ReadVersions, Reservation, ViewRead};
-pub use recovery::Waiting;
+pub use recovery::{KeptLineage, Waiting};
 pub use refreshes::{
     KEEP_REFRESHES, RefreshAttempt, RefreshEnd, RefreshRecord, RefreshRun, RefreshState, RefreshStep, Trigger,
 };

@@ -1,5 +1,8 @@
 //! The state's own history, and the executors that wait for a restore because they have seen a newer state.
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Weak,
+};
 
 use ancho_core::{
     error::{Error, Result},
@@ -12,7 +15,7 @@ use uuid::Uuid;
 
 use super::{
     apply::Applied,
-    cluster::{ClusterState, Liveness},
+    cluster::{ClusterState, Liveness, Table},
     command::{Command, Outcome, Request},
 };
 
@@ -47,6 +50,31 @@ pub struct Waiting {
     pub cluster_id: String,
 }
 
+/// An executor's lineage, kept from one state to the next so that only tables that have changed are encoded again.
+#[derive(Debug, Default)]
+pub struct KeptLineage {
+    lineage: Lineage,
+    /// The tables of its definitions. The weak references keep their addresses from being reused.
+    encoded: BTreeMap<TableId, Weak<Table>>,
+}
+
+impl KeptLineage {
+    /// As of the last update.
+    #[must_use]
+    pub fn get(&self) -> &Lineage {
+        &self.lineage
+    }
+
+    /// Brings it to a state, and answers whether it has changed.
+    pub fn update(&mut self, state: &ClusterState, executor: &ExecutorId) -> bool {
+        let (lineage, adopted_from) = (&mut self.lineage, state.recovery.adopted.get(executor).copied());
+        let differs = lineage.history != *state.history() || lineage.adopted_from != adopted_from;
+        lineage.history.clone_from(state.history());
+        lineage.adopted_from = adopted_from;
+        state.update_definitions(executor, &mut lineage.definitions, &mut self.encoded) || differs
+    }
+}
+
 impl ClusterState {
     /// The timelines that lead to this state.
     #[must_use]
@@ -57,11 +85,9 @@ impl ClusterState {
     /// What an executor needs to tell whether this state continues the one that it has seen.
     #[must_use]
     pub fn lineage(&self, executor: &ExecutorId) -> Lineage {
-        Lineage {
-            history: self.history().clone(),
-            adopted_from: self.recovery.adopted.get(executor).copied(),
-            definitions: self.definitions_for(executor),
-        }
+        let mut kept = KeptLineage::default();
+        kept.update(self, executor);
+        kept.lineage
     }
 
     /// The ID by which the schedulers know each other. Unlike `cluster_id` it never changes.

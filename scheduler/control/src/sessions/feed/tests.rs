@@ -60,6 +60,31 @@ fn after_the_first_message_only_changes_are_sent() {
 }
 
 #[test]
+fn definitions_are_sent_when_they_change() {
+    let mut cluster = Cluster::with_executors(&["a", "b"]);
+    cluster.ok(Command::RaiseClusterVersion { to: ancho_core::release::ClusterVersion::V4 });
+    let mut feed = Feed::new(&current());
+    // Whether they were sent, and how many the executor has.
+    let mut told = |cluster: &Cluster| {
+        feed.observe(&Arc::new(cluster.0.clone()));
+        let is_sent = feed.messages().iter().any(|message| matches!(message, Down::Lineage(_)));
+        assert_eq!(*feed.lineage(), cluster.0.lineage(&id("a")));
+        (is_sent, feed.lineage().definitions.len())
+    };
+    let table = cluster.create(new_table("t", 1, &["a"]));
+    assert_eq!(told(&cluster), (true, 1));
+    cluster.create(new_table("u", 1, &["a"]));
+    assert_eq!(told(&cluster), (true, 2));
+    cluster.ok(write(table, WriteId::new(), vec![cluster.part(table, 0, 5)]));
+    cluster.create(new_table("elsewhere", 1, &["b"]));
+    assert_eq!(told(&cluster), (false, 2));
+    cluster.ok(Command::RenameTable { name: TableName::public("u"), to: TableName::public("v"), if_exists: false });
+    assert_eq!(told(&cluster), (true, 2));
+    cluster.ok(Command::DropTable { name: TableName::public("v"), if_exists: false });
+    assert_eq!(told(&cluster), (true, 1));
+}
+
+#[test]
 fn an_executor_learns_at_once_that_it_has_the_only_copy() {
     let mut cluster = Cluster::with_executors(&["a", "b"]);
     let table = cluster.create(new_table("t", 1, &["a"]));

@@ -1,7 +1,7 @@
 //! Executors keep the definitions of their tables, so that a restore can bring back those that the state never had.
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Weak},
 };
 
 use ancho_core::{
@@ -50,14 +50,30 @@ impl Definition {
 }
 
 impl ClusterState {
-    /// The definitions of the loaded tables of which an executor owns a partition.
-    pub(in crate::state) fn definitions_for(&self, executor: &ExecutorId) -> BTreeMap<TableId, String> {
-        if self.cluster_version() < ClusterVersion::V2 {
-            return BTreeMap::new();
-        }
+    /// Makes `definitions` those of the loaded tables of which an executor owns a partition, and answers whether they have
+    /// changed. Only tables that are not among the `encoded` ones are encoded again.
+    pub(in crate::state) fn update_definitions(
+        &self,
+        executor: &ExecutorId,
+        definitions: &mut BTreeMap<TableId, String>,
+        encoded: &mut BTreeMap<TableId, Weak<Table>>,
+    ) -> bool {
+        let are_kept = self.cluster_version() >= ClusterVersion::V2;
         let owns = |table: &Table| table.partitions.count_owned_by(executor) > 0;
-        let owned = self.listed().filter(|table| table.load.is_none() && owns(table));
-        owned.filter_map(|table| Some((table.id, serde_json::to_string(&Definition::of(table)).ok()?))).collect()
+        let (former, mut is_changed) = (std::mem::take(encoded), false);
+        for table in self.listed().filter(|table| are_kept && table.load.is_none() && owns(table)) {
+            let current = Arc::downgrade(table);
+            if former.get(&table.id).is_none_or(|known| !known.ptr_eq(&current))
+                && let Ok(json) = serde_json::to_string(&Definition::of(table))
+            {
+                is_changed |= definitions.get(&table.id) != Some(&json);
+                definitions.insert(table.id, json);
+            }
+            encoded.insert(table.id, current);
+        }
+        let count = definitions.len();
+        definitions.retain(|id, _| encoded.contains_key(id));
+        is_changed || definitions.len() != count
     }
 }
 
