@@ -6,7 +6,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, lit},
 };
 
-use super::{compiled, marker::Marker};
+use super::{compiled, enums, marker::Marker};
 
 /// Smaller constants fit a batch.
 const LARGE: usize = 16 << 10;
@@ -39,7 +39,11 @@ fn takes_constants(expr: &Expr) -> bool {
     match expr {
         Expr::BinaryExpr(_) | Expr::Like(_) | Expr::SimilarTo(_) | Expr::InList(_) => true,
         Expr::ScalarFunction(call) => {
-            is_check(expr) || compiled::is_call(expr) || bounded::is_checked(call.name()) || call.name() == "array_has"
+            is_check(expr)
+                || compiled::is_call(expr)
+                || enums::is_call(call)
+                || bounded::is_checked(call.name())
+                || call.name() == "array_has"
         }
         _ => false,
     }

@@ -2,10 +2,7 @@
 //!
 //! The program is a binary literal, so the call travels like any other. It holds one or more physical expressions over
 //! the inputs. The result is the first of them that is not NULL, and each is evaluated only for rows that still need it.
-use std::{
-    collections::HashMap,
-    sync::{Arc, LazyLock},
-};
+use std::sync::{Arc, LazyLock};
 
 use ancho_core::schema;
 use arrow::{
@@ -22,11 +19,10 @@ use datafusion::{
     },
     physical_expr::PhysicalExpr,
 };
-use parking_lot::RwLock;
 use prost::Message;
 use xxhash_rust::xxh64::xxh64;
 
-use super::{scalar::strict_cast, session::CONTEXT};
+use super::{decoded::Decoded, scalar::strict_cast, session::CONTEXT};
 use crate::sealed;
 
 const NAME: &str = "ancho_compiled";
@@ -90,27 +86,11 @@ struct Program {
     alternatives: Vec<Arc<dyn PhysicalExpr>>,
 }
 
-#[derive(Default)]
-struct Cache {
-    programs: HashMap<Vec<u8>, Arc<Program>>,
-    bytes: usize,
-}
-
 impl Program {
     fn of(argument: Option<&ScalarValue>) -> Result<Arc<Self>> {
-        static CACHE: LazyLock<RwLock<Cache>> = LazyLock::new(RwLock::default);
+        static CACHE: LazyLock<Decoded<Program>> = LazyLock::new(|| Decoded::new(CACHED_BYTES));
         let Some(ScalarValue::Binary(Some(bytes))) = argument else { return plan_err!("{NAME} needs a program") };
-        if let Some(program) = CACHE.read().programs.get(bytes) {
-            return Ok(Arc::clone(program));
-        }
-        let program = Arc::new(Self::decode(bytes)?);
-        let mut cache = CACHE.write();
-        if cache.bytes > CACHED_BYTES {
-            *cache = Cache::default();
-        }
-        cache.bytes += bytes.len();
-        cache.programs.insert(bytes.clone(), Arc::clone(&program));
-        Ok(program)
+        CACHE.get(bytes, || Ok((Self::decode(bytes)?, bytes.len())))
     }
 
     fn decode(bytes: &[u8]) -> Result<Self> {

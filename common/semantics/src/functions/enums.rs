@@ -1,7 +1,10 @@
 //! Checks the labels of an enum type, and converts between labels and positions.
 //!
 //! Executors know no types, so each call has the type as its second argument.
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{Arc, LazyLock},
+};
 
 use ancho_core::{
     convert::quoted,
@@ -17,7 +20,10 @@ use datafusion::{
     logical_expr::{Expr, ScalarUDF, expr::ScalarFunction, lit},
 };
 
-use super::scalar::{Scalar, Takes, bad_argument, list_of_texts, text_at, texts};
+use super::{
+    decoded::Decoded,
+    scalar::{Scalar, Takes, bad_argument, list_of_texts, text_at, texts},
+};
 
 const CHECKED: &str = "ancho_enum";
 const CHECKED_LIST: &str = "ancho_enum_list";
@@ -26,6 +32,11 @@ const POSITIONS: &str = "ancho_enum_positions";
 const LABEL: &str = "ancho_enum_label";
 const LABELS: &str = "ancho_enum_labels";
 const RANGE: &str = "ancho_enum_range";
+
+/// Most bytes of types that are kept decoded: enough for all labels that a cluster may have.
+const CACHED_BYTES: usize = 32 << 20;
+/// What a decoded label takes besides its characters.
+const LABEL_BYTES: usize = 96;
 
 /// An enum type.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,22 +103,48 @@ impl Labels {
         let function = functions().into_iter().find(|function| function.name() == name);
         function.map_or_else(Expr::default, |function| function.call(arguments))
     }
+}
 
-    /// Reads what [`Self::call`] wrote.
-    fn of(argument: &ArrayRef) -> Result<Self> {
+/// An enum type with the positions of its labels.
+struct Indexed {
+    own: Labels,
+    positions: HashMap<String, usize>,
+}
+
+impl Indexed {
+    /// Reads what [`Labels::call`] wrote.
+    fn of(argument: &ArrayRef) -> Result<Arc<Self>> {
+        static CACHE: LazyLock<Decoded<Indexed>> = LazyLock::new(|| Decoded::new(CACHED_BYTES));
         let text = texts(argument)?.iter().next().flatten().unwrap_or("0 [\"\", []]");
-        let read = text.split_once(' ').and_then(|(id, json)| {
-            let (name, labels) = serde_json::from_str(json).ok()?;
-            Some(Self { id: id.parse().ok()?, name, labels })
-        });
-        read.ok_or_else(|| bad_argument("the second argument is no enum type".to_owned()))
+        CACHE.get(text.as_bytes(), || {
+            let read = text.split_once(' ').and_then(|(id, json)| {
+                let (name, labels) = serde_json::from_str(json).ok()?;
+                Some(Labels { id: id.parse().ok()?, name, labels })
+            });
+            let own = read.ok_or_else(|| bad_argument("the second argument is no enum type".to_owned()))?;
+            // The characters are in the cache's key, in the list and in the map.
+            let bytes = 3 * text.len() + own.labels.len() * LABEL_BYTES;
+            Ok((Self { positions: own.labels.iter().cloned().zip(0..).collect(), own }, bytes))
+        })
+    }
+
+    fn position(&self, text: &str) -> Result<usize> {
+        self.positions.get(text).copied().ok_or_else(|| DataFusionError::from(self.own.unknown(text)))
     }
 
     fn positions_of(&self, values: &ArrayRef) -> Result<Int64Array> {
-        let known: HashMap<&str, i64> = self.labels.iter().map(String::as_str).zip(0..).collect();
-        let position = |text: &str| known.get(text).copied().ok_or_else(|| DataFusionError::from(self.unknown(text)));
+        let position = |text: &str| self.position(text).map(|at| at as i64);
         texts(values)?.iter().map(|text| text.map(position).transpose()).collect()
     }
+
+    fn label(&self, position: Option<i64>) -> Option<&str> {
+        self.own.labels.get(usize::try_from(position?).ok()?).map(String::as_str)
+    }
+}
+
+/// Whether it is one of these functions. All rows share their type, however large it is.
+pub(super) fn is_call(call: &ScalarFunction) -> bool {
+    matches!(call.name(), CHECKED | CHECKED_LIST | POSITION | POSITIONS | LABEL | LABELS | RANGE)
 }
 
 /// The ID of the enum type that a call returns, and whether it returns a list of it.
@@ -145,11 +182,11 @@ fn checked_list(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
 }
 
 fn position(arguments: &[ArrayRef], _: usize) -> Result<ArrayRef> {
-    Ok(Arc::new(Labels::of(&arguments[1])?.positions_of(&arguments[0])?))
+    Ok(Arc::new(Indexed::of(&arguments[1])?.positions_of(&arguments[0])?))
 }
 
 fn positions(arguments: &[ArrayRef], _: usize) -> Result<ArrayRef> {
-    let labels = Labels::of(&arguments[1])?;
+    let labels = Indexed::of(&arguments[1])?;
     // List by list: a slice keeps the elements of other rows.
     let each = arguments[0]
         .as_list::<i32>()
@@ -160,13 +197,13 @@ fn positions(arguments: &[ArrayRef], _: usize) -> Result<ArrayRef> {
 }
 
 fn label(arguments: &[ArrayRef], _: usize) -> Result<ArrayRef> {
-    let all = Labels::of(&arguments[1])?.labels;
-    let at = |position: Option<i64>| all.get(usize::try_from(position?).ok()?).map(String::as_str);
-    Ok(Arc::new(arguments[0].as_primitive::<Int64Type>().iter().map(at).collect::<StringViewArray>()))
+    let all = Indexed::of(&arguments[1])?;
+    let labels: StringViewArray = arguments[0].as_primitive::<Int64Type>().iter().map(|at| all.label(at)).collect();
+    Ok(Arc::new(labels))
 }
 
 fn labels_at(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
-    let all = Labels::of(&arguments[1])?.labels;
+    let all = Indexed::of(&arguments[1])?;
     let lists = arrow::compute::cast(&arguments[0], &DataType::new_list(DataType::Int64, true))?;
     super::scalar::list_column(rows, &mut |row, push| {
         if lists.is_null(row) {
@@ -174,24 +211,67 @@ fn labels_at(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
         }
         let positions = lists.as_list::<i32>().value(row);
         for position in positions.as_primitive::<Int64Type>() {
-            push(position.and_then(|at| all.get(usize::try_from(at).ok()?)).map(String::as_str))?;
+            push(all.label(position))?;
         }
         Ok(true)
     })
 }
 
 fn range(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
-    let (labels, from, to) = (Labels::of(&arguments[1])?, texts(&arguments[0])?, texts(&arguments[2])?);
-    let place = |text: Option<&str>| -> Result<Option<usize>> {
-        let found =
-            text.map(|text| labels.labels.iter().position(|own| own == text).ok_or_else(|| labels.unknown(text)));
-        Ok(found.transpose()?)
-    };
+    let (all, from, to) = (Indexed::of(&arguments[1])?, texts(&arguments[0])?, texts(&arguments[2])?);
+    let place = |text: Option<&str>| text.map(|text| all.position(text)).transpose();
     super::scalar::list_column(rows, &mut |row, push| {
         let (first, last) = (place(text_at(from, row))?, place(text_at(to, row))?);
-        for own in labels.labels.iter().take(last.map_or(usize::MAX, |last| last + 1)).skip(first.unwrap_or(0)) {
+        for own in all.own.labels.iter().take(last.map_or(usize::MAX, |last| last + 1)).skip(first.unwrap_or(0)) {
             push(Some(own.as_str()))?;
         }
         Ok(true)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::{functions_aggregate::expr_fn::max, logical_expr::col};
+
+    use super::*;
+    use crate::functions::broadcast;
+
+    fn numbered(numbers: impl Iterator<Item = usize>) -> Labels {
+        Labels { id: 7, name: "many".to_owned(), labels: numbers.map(|number| format!("l{number}")).collect() }
+    }
+
+    /// The type as a function gets it for two rows.
+    fn argument(labels: &Labels) -> ArrayRef {
+        let Expr::ScalarFunction(call) = labels.position(col("a")) else { panic!("it is no call") };
+        call.args[1].as_literal().unwrap().to_array_of_size(2).unwrap()
+    }
+
+    #[test]
+    fn a_type_is_decoded_once_and_anew_when_it_changes() {
+        let (rising, falling) = (numbered(0..10_000), numbered((0..10_000).rev()));
+        let decoded = || Indexed::of(&argument(&rising)).unwrap();
+        assert!(Arc::ptr_eq(&decoded(), &decoded()));
+        let values: ArrayRef = Arc::new(StringViewArray::from(vec![Some("l50"), None]));
+        for (labels, expected) in [(&rising, 50_i64), (&falling, 9_949)] {
+            let found = position(&[Arc::clone(&values), argument(labels)], 2).unwrap();
+            assert_eq!(found.as_primitive::<Int64Type>(), &Int64Array::from(vec![Some(expected), None]));
+            assert_eq!(label(&[found, argument(labels)], 2).unwrap().to_data(), values.to_data());
+        }
+        assert!(decoded().position("l10000").is_err());
+    }
+
+    #[test]
+    fn a_large_type_does_not_count_as_copied_into_each_row() {
+        let labels = numbered(0..10_000);
+        let calls = [
+            labels.checked(col("a")),
+            labels.checked_list(col("a")),
+            labels.label(max(labels.position(col("a")))),
+            labels.labels_at(labels.positions(col("a"))),
+            labels.range(col("a"), col("b")),
+        ];
+        for call in calls {
+            assert!(!broadcast::checked(call).unwrap().transformed);
+        }
+    }
 }

@@ -23,6 +23,7 @@ pub(crate) mod compiled;
 mod conversions;
 pub mod date_formats;
 pub mod dates;
+mod decoded;
 pub mod enums;
 mod epochs;
 pub mod excluding;
