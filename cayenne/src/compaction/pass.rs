@@ -306,8 +306,8 @@ impl Pass<'_> {
             .map(|entry| policy::kept_bytes(entry.file.summary.bytes, entry.file.summary.rows, entry.deleted_rows()))
             .sum();
         let frees_space = picked.iter().any(|entry| entry.deleted_rows() > 0);
-        replacement
-            .for_compaction(frees_space && kept <= partition.inner.options.disk.room_for_rewrite(&partition.inner.dir));
+        let uses_reserve = frees_space && kept <= partition.inner.options.disk.room_for_rewrite(&partition.inner.dir);
+        replacement.for_compaction(resources.memory_pool().as_ref(), uses_reserve);
 
         let ids: HashSet<Uuid> = ids.into_iter().collect();
         let read = |file: Uuid| {

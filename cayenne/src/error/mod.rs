@@ -371,6 +371,9 @@ pub enum Error {
     /// A partition in memory would pass its bound.
     #[error("{place}: its rows would take more than the {limit} bytes of memory that it may have; nothing was written")]
     MemoryBound { place: Arc<Place>, limit: u64 },
+    /// Even an empty memory pool has no room for a file of so many columns, nested ones included.
+    #[error("{place}: a file of {columns} columns needs {bytes} bytes of memory, and its pool has only {limit} in all")]
+    PoolTooSmall { place: Arc<Place>, columns: usize, bytes: usize, limit: usize },
     /// The memory pool has no room for another file.
     #[error(
         "{place}: writing a file needs {bytes} bytes of memory: {source}; retry when other work is done, or with more memory"

@@ -11,10 +11,12 @@ use super::sizes::{SPLIT_ROWS, detached, limit, row_bytes};
 use crate::cache::column_block::{BLOCK_ROWS, ZONE_ROWS};
 use crate::error::{Error, Place, Result};
 
-/// What a file needs for each column to be begun: the block that is filled.
+/// What a file needs for each column to fill a block.
 const BYTES_PER_COLUMN: usize = 1 << 20;
-/// The same beside its rows, if they are known to be few.
+/// What it needs for each column beside its rows.
 const EMPTY_BYTES_PER_COLUMN: usize = 32 << 10;
+/// A wide file begins with room for these bytes of rows, and not for a block of each column.
+const INITIAL_ROW_BYTES: usize = 16 << 20;
 /// What it comes to hold at most: also the block that is compressed, and 4 MiB of compressed ones that are written together.
 const MOST_BYTES_PER_COLUMN: usize = 6 << 20;
 
@@ -49,21 +51,29 @@ pub(super) fn with_own_booleans(batch: RecordBatch) -> std::result::Result<Recor
 
 /// Reserves the memory of one open file of this schema. It is given back when the reservation is dropped.
 ///
+/// If the pool has no room for rows, the file begins without any, and ends as soon as it [cannot grow](Budget::follow).
+///
 /// # Errors
-/// [`Error::OutOfMemory`] when the pool has not as much.
+/// [`Error::OutOfMemory`] when the pool has not even that much, [`Error::PoolTooSmall`] if it never will.
 pub(crate) fn reserve(pool: &Arc<dyn MemoryPool>, place: &Arc<Place>, schema: &Schema) -> Result<MemoryReservation> {
-    reserve_bytes(pool, place, columns(schema).saturating_mul(BYTES_PER_COLUMN))
+    let columns = columns(schema);
+    reserve_bytes(pool, place, columns, initial_bytes(columns))
+        .or_else(|_| reserve_bytes(pool, place, columns, columns * EMPTY_BYTES_PER_COLUMN))
 }
 
-fn reserve_bytes(pool: &Arc<dyn MemoryPool>, place: &Arc<Place>, bytes: usize) -> Result<MemoryReservation> {
-    let reservation = MemoryConsumer::new("cayenne writer").register(pool);
-    match reservation.try_grow(bytes) {
-        Ok(()) => Ok(reservation),
-        Err(source) => Err(Error::OutOfMemory { place: Arc::clone(place), bytes, source: Box::new(source) }),
-    }
+/// Reserves at once the least that a file of so many rows needs.
+pub(crate) fn reserve_rows(
+    pool: &Arc<dyn MemoryPool>,
+    place: &Arc<Place>,
+    schema: &Schema,
+    rows: u64,
+) -> Result<MemoryReservation> {
+    let (raw, columns) = ((rows as usize).saturating_mul(row_bytes(schema, None)), columns(schema));
+    let least = raw.saturating_add(columns * EMPTY_BYTES_PER_COLUMN).min(columns * BYTES_PER_COLUMN);
+    reserve_bytes(pool, place, columns, least.min(file_limit(pool.as_ref(), schema)))
 }
 
-/// As [`reserve`], at once for all that rewriting so many rows holds: one split of the old files, and the new file. Ending that early
+/// As [`reserve_rows`], for all that rewriting so many rows holds: one split of the old files, and the new file. Ending that early
 /// would undo the work, so a small pool gives a quarter of itself, and keeps the rest for sorting.
 pub(crate) fn reserve_rewriting(
     pool: &Arc<dyn MemoryPool>,
@@ -71,29 +81,54 @@ pub(crate) fn reserve_rewriting(
     schema: &Schema,
     rows: u64,
 ) -> Result<MemoryReservation> {
-    let (row, columns) = (row_bytes(schema, None), columns(schema));
-    let raw = (rows as usize).saturating_mul(row);
-    // Few rows fill no block, and a wide table's small files must be merged with little memory too.
-    let least = raw.saturating_add(columns * EMPTY_BYTES_PER_COLUMN).min(columns * BYTES_PER_COLUMN);
-    let reservation = reserve_bytes(pool, place, least)?;
-    let held = raw.min(columns * MOST_BYTES_PER_COLUMN + row * SPLIT_ROWS);
+    let (reservation, row) = (reserve_rows(pool, place, schema, rows)?, row_bytes(schema, None));
+    let held = (rows as usize).saturating_mul(row).min(columns(schema) * MOST_BYTES_PER_COLUMN + row * SPLIT_ROWS);
     reservation.resize(held.min(limit(pool.as_ref()) / 4).max(reservation.size()));
     Ok(reservation)
+}
+
+fn reserve_bytes(
+    pool: &Arc<dyn MemoryPool>,
+    place: &Arc<Place>,
+    columns: usize,
+    bytes: usize,
+) -> Result<MemoryReservation> {
+    let (reservation, limit) = (MemoryConsumer::new("cayenne writer").register(pool), limit(pool.as_ref()));
+    match reservation.try_grow(bytes) {
+        Ok(()) => Ok(reservation),
+        Err(_) if bytes > limit => Err(Error::PoolTooSmall { place: Arc::clone(place), columns, bytes, limit }),
+        Err(source) => Err(Error::OutOfMemory { place: Arc::clone(place), bytes, source: Box::new(source) }),
+    }
+}
+
+fn initial_bytes(columns: usize) -> usize {
+    (columns * BYTES_PER_COLUMN).min(columns * EMPTY_BYTES_PER_COLUMN + INITIAL_ROW_BYTES)
+}
+
+/// The most that a file may take of a pool. If a block of each column would take over half of it, files end before their
+/// blocks are full: whoever reads or sorts their rows needs the other half.
+pub(crate) fn file_limit(pool: &dyn MemoryPool, schema: &Schema) -> usize {
+    let columns = columns(schema);
+    let half = (limit(pool) / 2).max(initial_bytes(columns));
+    if columns * BYTES_PER_COLUMN > half { half } else { usize::MAX }
 }
 
 /// What one open file may hold.
 #[derive(Clone, Copy)]
 pub(crate) struct Budget {
+    /// Without any rows. The others are for rows alone.
+    empty: usize,
     /// Unless its values are long: half as much again as [`open_file_bytes`].
     ordinary: usize,
-    /// With long values: a quarter of the pool of queries, which feed the file and will read its zones.
+    /// With long values: a quarter of the pool of queries, which feed the file and will read its zones. Always within [`file_limit`].
     most: usize,
 }
 
 impl Budget {
-    pub(crate) fn new(pool: Option<&dyn MemoryPool>, usual_bytes: usize) -> Self {
-        let ordinary = usual_bytes + usual_bytes / 2;
-        Self { ordinary, most: ordinary.max(pool.map_or(usize::MAX, limit) / 4) }
+    pub(crate) fn new(pool: Option<&dyn MemoryPool>, schema: &Schema, usual_bytes: usize, file_limit: usize) -> Self {
+        let (empty, ordinary) = (columns(schema) * EMPTY_BYTES_PER_COLUMN, usual_bytes + usual_bytes / 2);
+        let most = ordinary.max(pool.map_or(usize::MAX, limit) / 4).min(file_limit.saturating_sub(empty));
+        Self { empty, ordinary, most }
     }
 
     /// Whether a file that has taken in so much must end, however much memory is free.
@@ -103,7 +138,7 @@ impl Budget {
 
     /// Lets the reservation follow what the file has taken in. Answers whether there is room; if not, the file is to end.
     pub(crate) fn follow(self, reservation: &MemoryReservation, raw_bytes: u64, rows: u64) -> bool {
-        let held = self.held(raw_bytes, rows).min(self.most);
+        let held = self.empty + self.held(raw_bytes, rows).min(self.most);
         held <= reservation.size() || reservation.try_resize(held).is_ok()
     }
 

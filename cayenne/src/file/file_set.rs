@@ -15,6 +15,7 @@ use uuid::Uuid;
 
 use self::derived::Unsynced;
 use super::data_file::DataFile;
+use super::encoder_memory::file_limit;
 use super::index_collector::Collector;
 use super::late_timestamps::IntegerColumns;
 use super::record::{FileRecord, Storage};
@@ -45,6 +46,8 @@ pub(crate) struct FileSet {
     options: WriteOptions,
     /// What the memory of the open file is charged to.
     pool: Option<Arc<dyn MemoryPool>>,
+    /// The most memory that the open file may hold.
+    file_limit: usize,
     /// The files are compaction's.
     rewrites: bool,
     /// The files free more space than they take, so they may use the disk's reserve.
@@ -112,9 +115,11 @@ impl FileSet {
         write_id: Uuid,
         options: WriteOptions,
     ) -> Self {
+        let pool = context.options.memory_pool.clone();
         Self {
             context: Arc::clone(context),
             reclaim,
+            file_limit: pool.as_deref().map_or(usize::MAX, |pool| file_limit(pool, &schema.logical)),
             schema,
             write_id,
             // The tail saves syncs, of which there are none in memory.
@@ -123,7 +128,7 @@ impl FileSet {
             uses_reserve: false,
             as_old_as: None,
             encoding: DeltaEncoding::Auto,
-            pool: context.options.memory_pool.clone(),
+            pool,
             few: Vec::new(),
             held_bytes: options.tail_bytes,
             open: None,
@@ -136,8 +141,9 @@ impl FileSet {
         }
     }
 
-    /// The files are compaction's, which answers for the memory of the open file.
-    pub(crate) fn for_compaction(&mut self, uses_reserve: bool) {
+    /// The files are compaction's, which answers for the memory of the open file in its own `pool`.
+    pub(crate) fn for_compaction(&mut self, pool: &dyn MemoryPool, uses_reserve: bool) {
+        self.file_limit = file_limit(pool, &self.schema.logical);
         self.uses_reserve = uses_reserve;
         self.pool = None;
         self.rewrites = true;
@@ -287,7 +293,7 @@ impl FileSet {
                     &self.schema,
                     file,
                     self.options,
-                    (self.pool.as_ref(), &self.reclaim),
+                    (self.pool.as_ref(), self.file_limit, &self.reclaim),
                     (self.rewrites, self.encoding),
                     self.integers.clone(),
                 )?;

@@ -86,7 +86,7 @@ impl DataFileWriter {
         schema: &Arc<TableSchema>,
         file: Uuid,
         options: WriteOptions,
-        (pool, reclaim): (Option<&Arc<dyn MemoryPool>>, &Reclaim),
+        (pool, file_limit, reclaim): (Option<&Arc<dyn MemoryPool>>, usize, &Reclaim),
         (rewrites, encoding): (bool, DeltaEncoding),
         integers: IntegerColumns,
     ) -> Result<Self> {
@@ -160,7 +160,7 @@ impl DataFileWriter {
             json: JsonColumns::new(context, schema, pool).filter(|_| encoding != DeltaEncoding::Plain),
             statistics,
             memory,
-            budget: Budget::new(context.options.memory_pool.as_deref(), usual_bytes),
+            budget: Budget::new(context.options.memory_pool.as_deref(), &schema.logical, usual_bytes, file_limit),
             short_of_memory: false,
         })
     }

@@ -142,7 +142,8 @@ impl<'a> Converter<'a> {
             &schema,
             id,
             options,
-            (inner.options.memory_pool.as_ref(), &reclaim),
+            // All rows must stay in one file.
+            (inner.options.memory_pool.as_ref(), usize::MAX, &reclaim),
             (false, DeltaEncoding::Auto),
             integers.clone(),
         )?;

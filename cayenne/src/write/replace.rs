@@ -7,6 +7,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
+use datafusion::execution::memory_pool::MemoryPool;
 use uuid::Uuid;
 
 use crate::error::{Error, Result};
@@ -103,8 +104,8 @@ impl Replacement {
     }
 
     /// As [`FileSet::for_compaction`].
-    pub(crate) fn for_compaction(&mut self, uses_reserve: bool) {
-        self.files.for_compaction(uses_reserve);
+    pub(crate) fn for_compaction(&mut self, pool: &dyn MemoryPool, uses_reserve: bool) {
+        self.files.for_compaction(pool, uses_reserve);
     }
 
     /// Whether a file is being written: an encoder holds its buffers.

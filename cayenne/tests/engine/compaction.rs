@@ -281,7 +281,7 @@ async fn sorting_spills_when_memory_is_short_and_fails_cleanly_without_any() {
     let files = data_files(partition.dir());
     let tight = CompactionResources::new(100 << 10, None).unwrap();
     let failed = partition.compact_all(&tight).await.unwrap_err();
-    assert!(matches!(failed, Error::OutOfMemory { .. }), "no room for an open file: {failed}");
+    assert!(matches!(failed, Error::PoolTooSmall { .. }), "no room for an open file: {failed}");
     let tight = CompactionResources::new((2 << 20) + (100 << 10), None).unwrap();
     let failed = partition.compact_all(&tight).await.unwrap_err();
     assert!(matches!(failed, Error::DataFusion(_)), "no room for sorting: {failed}");

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use cayenne::*;
 use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
@@ -106,13 +107,55 @@ async fn open_files_are_accounted_in_the_pool() {
     first.write(numbers(0, 10)).await.unwrap();
     assert_eq!(pool.reserved(), 2 << 20, "two columns");
     let mut second = partition.begin_write(Uuid::new_v4(), WriteMode::Append).await.unwrap();
-    let refused = second.write(numbers(10, 20)).await.unwrap_err();
-    assert!(matches!(&refused, Error::OutOfMemory { bytes: 2_097_152, .. }) && refused.is_retryable(), "{refused}");
+    second.write(numbers(10, 20)).await.unwrap();
+    assert!(pool.reserved() < (2 << 20) + (100 << 10), "without room for its blocks, a file takes what its rows need");
+    second.finish().await.unwrap();
+    let rest = MemoryConsumer::new("somebody else").register(&pool);
+    rest.grow(1 << 20);
+    let refused = stage(&partition, WriteMode::Append, &[numbers(20, 30)]).await.unwrap_err();
+    assert!(matches!(&refused, Error::OutOfMemory { bytes: 65_536, .. }) && refused.is_retryable(), "{refused}");
+    drop(rest);
     first.finish().await.unwrap();
     assert_eq!(pool.reserved(), 0);
-    drop(second);
     put(&partition, WriteMode::Append, &[numbers(0, 10)]).await;
     assert_eq!(pool.reserved(), 0);
+}
+
+/// Rows `from..to` of so many equal columns.
+fn wide(columns: usize, from: i64, to: i64) -> RecordBatch {
+    let values: ArrayRef = Arc::new(Int64Array::from_iter_values(from..to));
+    RecordBatch::try_from_iter((0..columns).map(|at| (format!("c{at}"), Arc::clone(&values)))).unwrap()
+}
+
+fn create_wide(dir: &Path, columns: usize, pool_bytes: usize) -> Partition {
+    let pool: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(pool_bytes));
+    let options = PartitionOptions { memory_pool: Some(pool), ..PartitionOptions::default() };
+    Partition::create(dir, identity(), wide(columns, 0, 1).schema(), options).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn few_rows_of_many_columns_are_written_with_little_memory() {
+    let home = TempDir::new().unwrap();
+    let partition = create_wide(&home.path().join("enough"), 300, 12 << 20);
+    put(&partition, WriteMode::Append, &[wide(300, 0, 50), wide(300, 50, 100)]).await;
+    assert_eq!((ids(&partition, None).await, data_files(partition.dir()).len()), (Vec::from_iter(0..100), 1));
+
+    let partition = create_wide(&home.path().join("too_little"), 300, 8 << 20);
+    let refused = stage(&partition, WriteMode::Append, &[wide(300, 0, 1)]).await.unwrap_err();
+    assert!(matches!(&refused, Error::PoolTooSmall { columns: 300, .. }) && !refused.is_retryable(), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_rows_of_many_columns_go_into_files_that_fit_the_memory() {
+    let home = TempDir::new().unwrap();
+    let partition = create_wide(&home.path().join("p"), 100, 32 << 20);
+    // 37.5 MiB, of which a file holds 16.
+    let batches: Vec<_> = (0..24).map(|at| wide(100, at * 2048, (at + 1) * 2048)).collect();
+    put(&partition, WriteMode::Append, &batches).await;
+    assert_eq!(data_files(partition.dir()).len(), 3);
+    let report = partition.compact_all(&CompactionResources::new(32 << 20, None).unwrap()).await.unwrap();
+    assert!(report.files_in == 3 && report.files_out > 1, "{report:?}");
+    assert_eq!(ids(&partition, None).await, Vec::from_iter(0..24 * 2048));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,5 +1,8 @@
 //! The storage engine's errors in Ancho's kinds.
-use ancho_core::error::{Condition, Error, ErrorKind};
+use ancho_core::{
+    error::{Condition, Error, ErrorKind},
+    limits::too_large,
+};
 use datafusion::error::DataFusionError;
 
 /// The error of a request that found no descriptor for a file. Nothing is damaged, and others close theirs soon.
@@ -27,6 +30,9 @@ pub(crate) fn from_storage(doing: &str, error: cayenne::Error) -> Error {
             let help = "raise cayenne_memory_limit_mb, or use `mode: file`; rows that are deleted give their room back \
                         when the versions that have them expire";
             return Error::new(ErrorKind::Exhausted, format!("{error}: {help}"));
+        }
+        E::PoolTooSmall { .. } => {
+            return too_large(format!("{doing}: {error}; use fewer columns, or raise the executors' --memory"));
         }
         E::OutOfMemory { .. } => ErrorKind::Exhausted,
         E::VersionExpired { .. } | E::VersionNotYetHere { .. } | E::SchemaChanged { .. } => ErrorKind::StaleRoute,

@@ -17,6 +17,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     spec::DatasetSpec,
+    storable::check_width,
     table_options::IN_MEMORY,
 };
 use ancho_frontend::caller::Caller;
@@ -483,6 +484,9 @@ pub(super) fn first_position(table: &Table) -> Option<(String, String)> {
 
 /// The table of a dataset, to be made.
 pub(super) fn table_of(spec: &DatasetSpec, name: TableName, schema: SchemaRef, dataset: Dataset) -> Result<NewTable> {
+    if stores_rows(spec) {
+        check_width(schema.fields().len())?;
+    }
     let acceleration = &spec.acceleration;
     let (partition_by, key) = (acceleration.partition_by.clone(), acceleration.primary_key.clone());
     let params = spec.table_params_for(&schema);

@@ -8,6 +8,7 @@ use ancho_core::{
     error::{Condition, Error, Result},
     partition::limit::check_new_partitions,
     spec::settings,
+    storable::check_width,
     table_options::{CLUSTER_BY, TableOptions, UnsupportedTypeAction, check_table_option},
 };
 use ancho_planner::{
@@ -107,6 +108,7 @@ pub async fn create_request(
         return Err(Error::invalid(text).with(Condition::DuplicateColumn));
     }
     check_visible_names(&declared)?;
+    check_width(declared.fields().len())?;
     let schema = stored_schema(&declared, has_query);
     let schema = if keeps_intervals { schema } else { with_storable_types(&schema, action)? };
     let schema = declarations.with_not_null(&schema);

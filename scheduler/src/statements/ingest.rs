@@ -8,6 +8,7 @@ use ancho_core::{
     error::{Error, Result},
     partition::PartitionSpec,
     spec::Writes,
+    storable::check_width,
     table_options::ON_CONFLICT,
 };
 use ancho_exec::plan::changes::WriteForm;
@@ -46,6 +47,7 @@ pub fn ingested_table(name: TableName, schema: &Schema, layout: TableLayout) -> 
 }
 
 fn laid_out(name: TableName, columns: Arc<Schema>, layout: TableLayout) -> Result<NewTable> {
+    check_width(columns.fields().len())?;
     let partition_by = layout.partition_by.iter().map(|sql| PartitionSpec::written(sql)).collect();
     new_table(name, columns, partition_by, layout.primary_key, layout.params)
 }

@@ -201,7 +201,12 @@ impl FileSet {
         let failed = |source| vortex_error(&context, "write", &name, source);
         let mut intake = self.intake(&from, id)?;
         let _memory = match &self.pool {
-            Some(pool) => Some(encoder_memory::reserve(pool, &context.place, &intake.schema.logical)?),
+            Some(pool) => Some(encoder_memory::reserve_rows(
+                pool,
+                &context.place,
+                &intake.schema.logical,
+                from.former.summary.rows,
+            )?),
             None => None,
         };
         let dtype = file_dtype(&context, &name, (&intake.schema, &from.integers))?;

@@ -13,8 +13,24 @@ use arrow::datatypes::{DataType, Field, Fields, Schema};
 
 use crate::{
     runtime::error::{Condition, Error, Result},
-    values::row_ids,
+    values::{limits::too_large, row_ids},
 };
+
+/// Most columns of a table: as many as a select list may have.
+const MAX_COLUMNS: usize = 10_000;
+
+/// Refuses too many columns. It is not part of [`check`], since a wider table of an earlier release must stay usable.
+///
+/// # Errors
+/// `Invalid`, naming the limit.
+pub fn check_width(columns: usize) -> Result<()> {
+    if columns <= MAX_COLUMNS {
+        return Ok(());
+    }
+    Err(too_large(format!(
+        "the table would have {columns} columns, and the limit is {MAX_COLUMNS}; keep some in an array or a JSON column"
+    )))
+}
 
 /// Refuses schemas that cannot be stored without loss.
 ///
@@ -86,6 +102,12 @@ mod tests {
     use arrow::datatypes::TimeUnit;
 
     use super::*;
+
+    #[test]
+    fn a_table_has_at_most_ten_thousand_columns() {
+        check_width(10_000).unwrap();
+        assert!(check_width(10_001).unwrap_err().has_condition(Condition::LimitExceeded));
+    }
 
     #[test]
     fn the_place_inside_a_column_and_a_way_out_are_named() {

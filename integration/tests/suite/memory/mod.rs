@@ -3,6 +3,7 @@ mod classes;
 mod eviction;
 mod neighbours;
 mod tpch;
+mod wide;
 
 use ancho_core::error::ErrorKind;
 use ancho_integration::{Client, client::single_integer, cluster::in_process::ClusterBuilder, run, turns};

@@ -14,6 +14,7 @@ use ancho_core::{
     error::{Condition, Error, Result},
     ids::{TableId, WriteId},
     partition::Partitioner,
+    storable::check_width,
     table_options::{ON_CONFLICT, TIME_COLUMN, TableOptions},
 };
 use ancho_planner::catalog::aggregates::check_filters;
@@ -470,6 +471,9 @@ pub(super) fn check_columns(table: &Table, part: &ColumnChange) -> Result<()> {
         return Err(Error::invalid("the name of a column cannot be empty").with(Condition::Syntax));
     }
     new_name.map_or(Ok(()), |name| check_visible_name(name))?;
+    if matches!(part, ColumnChange::Add { .. }) {
+        check_width(table.schema.0.fields().len() + 1)?;
+    }
     table.altered(part)?;
     if !keeps_values(&table.schema.0, part) && partitions_by(table, part.name())? {
         let text = format!("table {} is partitioned by column {}, which stays as it is", table.name, part.name());
