@@ -3,22 +3,25 @@
 import re
 from pathlib import Path
 
-from playwright.sync_api import Browser, ConsoleMessage, Dialog, Locator, Route, expect
+from playwright.sync_api import Browser, BrowserContext, ConsoleMessage, Dialog, Locator, Route, expect
 
 # Chromium logs every response with an error status, also one that the page handles.
 FAILED_REQUEST = re.compile(r"Failed to load resource: the server responded with a status of (\d+)")
 
 
 class Tab:
-    def __init__(self, browser: Browser, url: str, screenshots: Path | None) -> None:
+    def __init__(self, browser: Browser | BrowserContext, url: str, screenshots: Path | None) -> None:
+        """In a given context, it shares the cookies of that context's tabs."""
         self.url, self.screenshots = url, screenshots
         self.problems: list[str] = []
         # A statement has no record until it is planned.
         self.allowed = [r"401 /v1/whoami", r"404 /v1/queries/console-\w+/(profile|kill)"]
-        # Chromium has no option to trust a CA file; the script's own requests verify the certificate.
-        self.context = browser.new_context(ignore_https_errors=True, viewport={"width": 1360, "height": 860})
-        self.context.route(lambda target: not target.startswith(f"{url}/"), self._refuse)
+        if isinstance(browser, Browser):
+            # Chromium has no option to trust a CA file; the script's own requests verify the certificate.
+            browser = browser.new_context(ignore_https_errors=True, viewport={"width": 1360, "height": 860})
+        self.context = browser
         self.page = self.context.new_page()
+        self.page.route(lambda target: not target.startswith(f"{url}/"), self._refuse)
         self.page.on("console", self._on_message)
         self.page.on("pageerror", lambda error: self.problems.append(f"uncaught: {error}"))
         self.page.on("dialog", self._on_dialog)

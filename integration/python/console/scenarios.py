@@ -653,6 +653,24 @@ def logins_fail_end_and_are_ended(world: World) -> None:
     assert "orders" not in tab.page.evaluate("JSON.stringify({...sessionStorage})")
 
 
+def every_tab_follows_a_logout_and_a_login(world: World) -> None:
+    world.cluster.sql(f"CREATE USER ida PASSWORD {literal(PASSWORD)} ROLE read")
+    first = world.open(world.cluster.urls[1])
+    first.log_in("admin", world.cluster.admin_password)
+    second = Tab(first.context, first.url, None)
+    for tab in (first, second):
+        tab.allow("401 /v1/(sql|queries/[^/]+/profile)")
+    second.run("SELECT 'private' AS word")
+    expect(second.result.locator("td")).to_have_text(["private"])
+    first.button("Log out").click()
+    expect(second.button("Log in")).to_be_visible()
+    assert "private" not in second.page.evaluate("JSON.stringify({...sessionStorage})")
+    first.log_in("ida", PASSWORD)
+    expect(second.page.locator(".user")).to_have_text("ida")
+    expect(second.page.locator("body")).not_to_contain_text("private")
+    second.check()
+
+
 def without_authentication_there_is_no_form(world: World) -> None:
     tab = world.open(world.url_without_auth)
     expect(tab.page.get_by_role("banner")).to_contain_text("Authentication is off")
@@ -699,6 +717,7 @@ ALL: list[Callable[[World], None]] = [
     a_snapshot_is_taken,
     a_user_sees_only_what_is_granted,
     logins_fail_end_and_are_ended,
+    every_tab_follows_a_logout_and_a_login,
     without_authentication_there_is_no_form,
     the_browser_refuses_to_parse_markup,
     a_build_without_the_libraries_has_a_plain_editor,

@@ -32,11 +32,36 @@ let user = null;
 /** Outlives its page and an expired login, so that neither loses a statement. */
 let editor = null;
 let visit = new AbortController();
+/** The tabs share one login. Each message is a key of `CHANGES`. */
+const tabs = new BroadcastChannel("ancho.login");
+
+const CHANGES = {
+  loggedIn: start,
+  loggedOut() {
+    forget();
+    askForLogin("You have logged out.");
+  },
+};
+
+function announce(change) {
+  tabs.postMessage(change);
+  CHANGES[change]();
+}
+
+/** A tab at another port of this host shares the cookie, but not the channel. */
+async function checkLogin() {
+  const now = user?.authenticated && (await api.whoami().catch(() => null));
+  if (now && user && now.user !== user.user) start();
+}
 
 async function start() {
+  const { signal } = leave();
   try {
-    user = await api.whoami();
+    const now = await api.whoami();
+    if (signal.aborted) return;
+    user = now;
   } catch (error) {
+    if (signal.aborted) return;
     if (error.code === "unauthenticated") return askForLogin();
     const retry = h("button", { type: "button", onclick: start }, "Try again");
     return fill(document.body, h("main", { class: "login" }, failure(error), retry));
@@ -48,11 +73,25 @@ async function start() {
   route();
 }
 
-function askForLogin(message) {
+/** Ends the page, and shows no other until the user is known again. */
+function leave() {
   user = null;
   visit.abort();
+  visit = new AbortController();
+  fill(document.body);
+  return visit;
+}
+
+function forget() {
+  editor?.close();
+  editor = null;
+  history.clear();
+}
+
+function askForLogin(message) {
+  leave();
   document.title = "Log in · Ancho";
-  fill(document.body, loginForm(message, start));
+  fill(document.body, loginForm(message, () => announce("loggedIn")));
   document.querySelector("input").focus();
 }
 
@@ -62,10 +101,7 @@ async function logOut() {
   } catch (error) {
     return document.querySelector("main").prepend(failure(error));
   }
-  editor.close();
-  editor = null;
-  history.clear();
-  askForLogin("You have logged out.");
+  announce("loggedOut");
 }
 
 function route() {
@@ -114,5 +150,7 @@ api.events.addEventListener(
   "unauthenticated",
   () => user && askForLogin("Your session has ended. Log in again to continue."),
 );
+tabs.addEventListener("message", ({ data }) => CHANGES[data]?.());
+addEventListener("focus", checkLogin);
 addEventListener("hashchange", route);
 start();
