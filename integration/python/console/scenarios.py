@@ -671,6 +671,21 @@ def every_tab_follows_a_logout_and_a_login(world: World) -> None:
     second.check()
 
 
+def a_logout_that_fails_clears_the_screen(world: World) -> None:
+    tab = world.open(world.cluster.urls[1])
+    tab.allow(".*ERR_FAILED", "401 /v1/(sql|queries/[^/]+/profile)")
+    tab.log_in("admin", world.cluster.admin_password)
+    tab.run("SELECT 'private' AS word")
+    expect(tab.result.locator("td")).to_have_text(["private"])
+    tab.page.route("**/v1/logout", lambda route: route.abort(), times=1)
+    tab.button("Log out").click()
+    expect(tab.page.get_by_role("status")).to_contain_text("your session may still be valid")
+    expect(tab.page.locator("body")).not_to_contain_text("private")
+    assert "private" not in tab.page.evaluate("JSON.stringify({...sessionStorage})")
+    tab.button("Try again").click()
+    expect(tab.page.get_by_role("status")).to_have_text("You have logged out.")
+
+
 def without_authentication_there_is_no_form(world: World) -> None:
     tab = world.open(world.url_without_auth)
     expect(tab.page.get_by_role("banner")).to_contain_text("Authentication is off")
@@ -718,6 +733,7 @@ ALL: list[Callable[[World], None]] = [
     a_user_sees_only_what_is_granted,
     logins_fail_end_and_are_ended,
     every_tab_follows_a_logout_and_a_login,
+    a_logout_that_fails_clears_the_screen,
     without_authentication_there_is_no_form,
     the_browser_refuses_to_parse_markup,
     a_build_without_the_libraries_has_a_plain_editor,

@@ -13,7 +13,7 @@ import { shapesPage } from "./shapes.js";
 import { snapshotsPage } from "./snapshots.js";
 import { tablePage, tablesPage } from "./table.js";
 import { usagePage } from "./usage.js";
-import { failure } from "./widgets.js";
+import { failure, notice } from "./widgets.js";
 
 /** Each page gets the `user`, the `editor`, the `path` below its own, and a `signal` that aborts when it is left. */
 const PAGES = [
@@ -37,6 +37,9 @@ const tabs = new BroadcastChannel("ancho.login");
 
 const CHANGES = {
   loggedIn: start,
+  loggingOut: () => awaitLogout(notice("Logging out…")),
+  logoutFailed: () =>
+    awaitLogout(notice("The scheduler did not confirm the logout, so your session may still be valid.", "warn")),
   loggedOut() {
     forget();
     askForLogin("You have logged out.");
@@ -95,11 +98,20 @@ function askForLogin(message) {
   document.querySelector("input").focus();
 }
 
+/** Clears the screen whether or not the scheduler answers. */
+function awaitLogout(message) {
+  leave();
+  forget();
+  const retry = h("button", { type: "button", onclick: logOut }, "Try again");
+  fill(document.body, h("main", { class: "login" }, message, retry));
+}
+
 async function logOut() {
+  announce("loggingOut");
   try {
     await api.logOut();
-  } catch (error) {
-    return document.querySelector("main").prepend(failure(error));
+  } catch {
+    return announce("logoutFailed");
   }
   announce("loggedOut");
 }
