@@ -628,6 +628,23 @@ def a_user_sees_only_what_is_granted(world: World) -> None:
     expect(tab.page.get_by_role("status")).to_contain_text("You do not have access")
 
 
+def hidden_statistics_are_called_hidden(world: World) -> None:
+    world.cluster.sql("CREATE TABLE wages AS SELECT 1 AS id")
+    world.cluster.sql("ALTER TABLE wages ENABLE ROW LEVEL SECURITY")
+    world.cluster.sql(f"CREATE USER rita PASSWORD {literal(PASSWORD)} ROLE read")
+    tab = world.open(world.cluster.urls[1])
+    tab.log_in("rita", PASSWORD)
+    tab.go("Tables")
+    row = tab.row("Stored tables", "wages")
+    expect(tab.cell(row, "Rows")).to_have_text("hidden")
+    expect(tab.row("Stored tables", "lineitem")).not_to_contain_text("hidden")
+    row.get_by_role("link").click()
+    expect(tab.region("Summary")).to_contain_text(re.compile(r"Rows\s*hidden"))
+    expect(tab.page.get_by_role("status")).to_contain_text("are hidden")
+    expect(tab.region("Executors")).to_have_count(0)
+    world.cluster.sql("DROP TABLE wages PURGE")
+
+
 def logins_fail_end_and_are_ended(world: World) -> None:
     tab = world.open(world.cluster.urls[1])
     # The request for the profile of the last query may cross the logout.
@@ -731,6 +748,7 @@ ALL: list[Callable[[World], None]] = [
     a_dataset_is_refreshed,
     a_snapshot_is_taken,
     a_user_sees_only_what_is_granted,
+    hidden_statistics_are_called_hidden,
     logins_fail_end_and_are_ended,
     every_tab_follows_a_logout_and_a_login,
     a_logout_that_fails_clears_the_screen,

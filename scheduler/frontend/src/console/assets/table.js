@@ -12,9 +12,13 @@ const INTERVAL_MS = 15_000;
 const [SKEW, MIN_SKEWED_ROWS] = [2, 10_000];
 
 const [FIRST, SECOND] = ["CAST($1 AS VARCHAR)", "CAST($2 AS VARCHAR)"];
-const TABLES = `SELECT * FROM system.tables WHERE strpos(lower(table_schema || '.' || table_name), ${FIRST}) > 0
+const QUOTED = "quote_ident(table_schema) || '.' || quote_ident(table_name)";
+/** Where policies or column grants hide a table's statistics, the system tables list no partition of it. */
+const ALL_TABLES = `SELECT *, partitions = 0 AND (row_security_active(${QUOTED})
+OR NOT has_table_privilege(${QUOTED}, 'SELECT')) AS is_hidden FROM system.tables`;
+const TABLES = `${ALL_TABLES} WHERE strpos(lower(table_schema || '.' || table_name), ${FIRST}) > 0
 ORDER BY bytes DESC, table_schema, table_name LIMIT ${MAX_TABLES}`;
-const TABLE = `SELECT * FROM system.tables WHERE table_schema = ${FIRST} AND table_name = ${SECOND}`;
+const TABLE = `${ALL_TABLES} WHERE table_schema = ${FIRST} AND table_name = ${SECOND}`;
 const PARTITIONS = `SELECT partition_key, owners, state, rows, bytes FROM system.partitions WHERE table_name = ${FIRST}
 ORDER BY rows DESC, partition_id`;
 const SNAPSHOT = `SELECT max(published_at) AS newest FROM system.snapshots WHERE table_name = ${FIRST} AND NOT damaged`;
@@ -34,6 +38,8 @@ const RESTORES = {
 /** As the system tables and the cluster status spell it. */
 const fullName = (schema, name) => (schema === "public" ? name : `${schema}.${name}`);
 
+const unlessHidden = (stored, text) => (stored.is_hidden ? "hidden" : text);
+
 export function tableLink({ table_schema, table_name }, text = fullName(table_schema, table_name)) {
   const href = `#/tables/${encodeURIComponent(table_schema)}/${encodeURIComponent(table_name)}`;
   return h("a", { href, "data-key": href }, text);
@@ -44,10 +50,10 @@ export function tablesPage({ signal }) {
   const columns = [
     ["Table", (row) => tableLink(row)],
     ["Partitioned by", (row) => row.partition_by || "–", "mono"],
-    ["Partitions", (row) => count(row.partitions), "number"],
+    ["Partitions", (row) => unlessHidden(row, count(row.partitions)), "number"],
     ["Replicas", (row) => count(row.replicas), "number"],
-    ["Rows", (row) => count(row.rows), "number"],
-    ["Size", (row) => bytes(row.bytes), "number"],
+    ["Rows", (row) => unlessHidden(row, count(row.rows)), "number"],
+    ["Size", (row) => unlessHidden(row, bytes(row.bytes)), "number"],
   ];
   const load = () => api.records(TABLES, [search.value.toLowerCase()]);
   const render = (rows) => table(columns, rows, "No tables.");
@@ -81,11 +87,11 @@ export function tablePage({ path: [schema, name = ""], user, signal }) {
 
 function renderTable({ stored, partitions, snapshot, grants, definition, protection, executors }) {
   const summary = facts({
-    Rows: count(stored.rows),
-    Size: bytes(stored.bytes),
-    Partitions: count(stored.partitions),
+    Rows: unlessHidden(stored, count(stored.rows)),
+    Size: unlessHidden(stored, bytes(stored.bytes)),
+    Partitions: unlessHidden(stored, count(stored.partitions)),
     "Partitioned by": stored.partition_by || "–",
-    Version: stored.version,
+    Version: unlessHidden(stored, stored.version),
     ...(stored.source && { Source: stored.source }),
   });
   const privileges = [
@@ -95,8 +101,12 @@ function renderTable({ stored, partitions, snapshot, grants, definition, protect
   ];
   return [
     h("section", { class: "card", "aria-label": "Summary" }, summary),
-    card("Protection", renderProtection(stored, snapshot, protection)),
-    h("div", { class: "columns" }, renderSpread(partitions, executors)),
+    stored.is_hidden
+      ? notice("You may not read all of this table, so its size, partitions and snapshots are hidden.")
+      : [
+          card("Protection", renderProtection(stored, snapshot, protection)),
+          h("div", { class: "columns" }, renderSpread(partitions, executors)),
+        ],
     definition && card("Definition", h("pre", { class: "sql scroll", tabindex: 0, "data-key": "sql" }, definition)),
     card("Grants", table(privileges, grants, "There are no grants that you can see.")),
   ];
