@@ -6,6 +6,7 @@ use object_store::{ObjectStore, RetryConfig, azure::AzureCredential, client::Htt
 use super::{
     NetworkConnector,
     renewing::{Provider, renewing},
+    single_deletes::with_single_blob_deletes,
 };
 use crate::{runtime::error::Result, table::source::cloud::Cloud};
 
@@ -18,7 +19,7 @@ pub(crate) fn open_cloud(cloud: &Cloud, retry: RetryConfig, http: impl HttpConne
         }
         return Ok(Arc::new(builder.build().map_err(|e| cloud.unfit(&e))?));
     }
-    let mut builder = cloud.azure()?.with_retry(retry).with_http_connector(http);
+    let mut builder = cloud.azure()?.with_retry(retry).with_http_connector(with_single_blob_deletes(http));
     if let Some(credentials) = renewable(cloud, azure_credentials)? {
         builder = builder.with_credentials(credentials);
     }

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use axum::{Router, extract::Request};
-use http::StatusCode;
+use http::{Method, StatusCode, header::AUTHORIZATION};
 use object_store::UpdateVersion;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
@@ -84,6 +84,38 @@ async fn an_object_is_missing_only_if_the_store_itself_says_so() {
         assert_eq!(store.look("a").await, Ok(None), "{answer}");
         assert_eq!(store.read_versioned("a").await, Ok(None), "{answer}");
     }
+}
+
+#[tokio::test]
+async fn a_container_without_batches_is_asked_for_each_blob() {
+    let deleted = Arc::new(Mutex::new(Vec::new()));
+    let seen = Arc::clone(&deleted);
+    let endpoint = serve(move |request| {
+        if request.method() != Method::DELETE {
+            return (StatusCode::BAD_REQUEST, r#"{"error":{"code":"BadRequest"}}"#);
+        }
+        if !request.headers().contains_key(AUTHORIZATION) || !request.headers().contains_key("x-ms-version") {
+            return (StatusCode::UNAUTHORIZED, "");
+        }
+        match request.uri().path() {
+            "/container/p/gone" => (StatusCode::NOT_FOUND, "<Error><Code>BlobNotFound</Code></Error>"),
+            "/container/p/unrouted" => (StatusCode::NOT_FOUND, "404 page not found"),
+            "/container/p/locked" => (StatusCode::FORBIDDEN, ""),
+            path => {
+                seen.lock().push(path.to_owned());
+                (StatusCode::ACCEPTED, "")
+            }
+        }
+    })
+    .await;
+    let store = azure(&endpoint);
+    store.remove_all(&["a b", "gone", "c/d"].map(str::to_owned)).await.unwrap();
+    for (key, status) in [("unrouted", "404 Not Found"), ("locked", "403 Forbidden")] {
+        let refusal = store.remove(key).await.unwrap_err().message;
+        assert!(refusal.contains(status), "{refusal}");
+    }
+    deleted.lock().sort();
+    assert_eq!(*deleted.lock(), ["/container/p/a%20b", "/container/p/c/d"]);
 }
 
 #[tokio::test]
