@@ -18,12 +18,12 @@ GRANT ALL ON SCHEMA s TO app
 app> SELECT * FROM s.listed
 app> DROP TABLE s.listed
 app> ALTER TABLE s.listed DROP COLUMN v
-SELECT relacl::text FROM pg_class WHERE relname = 't'
+SELECT substring(relacl::text from 'app=\w+') FROM pg_class WHERE relname = 't'
 REVOKE TRUNCATE ON t FROM app
 app> DELETE FROM t
 REVOKE ALL ON t FROM app
 GRANT TRUNCATE ON t TO app
-SELECT relacl::text FROM pg_class WHERE relname = 't'
+SELECT substring(relacl::text from 'app=\w+') FROM pg_class WHERE relname = 't'
 app> DELETE FROM t
 app> TRUNCATE t
 REVOKE ALL ON t FROM app
