@@ -12,10 +12,10 @@ const INTERVAL_MS = 15_000;
 const [SKEW, MIN_SKEWED_ROWS] = [2, 10_000];
 
 const [FIRST, SECOND] = ["CAST($1 AS VARCHAR)", "CAST($2 AS VARCHAR)"];
-const QUOTED = "quote_ident(table_schema) || '.' || quote_ident(table_name)";
+const OID = "to_regclass(quote_ident(table_schema) || '.' || quote_ident(table_name))";
 /** Where policies or column grants hide a table's statistics, the system tables list no partition of it. */
-const ALL_TABLES = `SELECT *, partitions = 0 AND (row_security_active(${QUOTED})
-OR NOT has_table_privilege(${QUOTED}, 'SELECT')) AS is_hidden FROM system.tables`;
+const ALL_TABLES = `SELECT *, partitions = 0 AND (row_security_active(${OID})
+OR NOT has_table_privilege(${OID}, 'SELECT')) AS is_hidden FROM system.tables`;
 const TABLES = `${ALL_TABLES} WHERE strpos(lower(table_schema || '.' || table_name), ${FIRST}) > 0
 ORDER BY bytes DESC, table_schema, table_name LIMIT ${MAX_TABLES}`;
 const TABLE = `${ALL_TABLES} WHERE table_schema = ${FIRST} AND table_name = ${SECOND}`;
