@@ -19,9 +19,9 @@ class Tab:
         if isinstance(browser, Browser):
             # Chromium has no option to trust a CA file; the script's own requests verify the certificate.
             browser = browser.new_context(ignore_https_errors=True, viewport={"width": 1360, "height": 860})
+            browser.route(lambda target: not target.startswith(f"{url}/"), self._refuse)
         self.context = browser
         self.page = self.context.new_page()
-        self.page.route(lambda target: not target.startswith(f"{url}/"), self._refuse)
         self.page.on("console", self._on_message)
         self.page.on("pageerror", lambda error: self.problems.append(f"uncaught: {error}"))
         self.page.on("dialog", self._on_dialog)
