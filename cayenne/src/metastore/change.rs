@@ -55,7 +55,7 @@ impl Metastore {
         self.seal_without(write, &[])
     }
 
-    /// The same, forgetting some files of the write that it replaces.
+    /// The same, forgetting some files of the write that it replaces, which may have the same ID.
     pub(crate) fn seal_without(&mut self, write: &NewWrite<'_>, dropped: &[String]) -> Result<Committed> {
         // Bounds spill a row of `writes` into an overflow page. A write that only deletes has none, and those of a single
         // file are read from the file's row.
@@ -78,6 +78,16 @@ impl Metastore {
         let key_counts = write.summary.keys.map(|counts| key_counts_text(&counts));
         let deleted_keys = write.deleted_keys.map(key_set::encode);
         self.commit("record a staged write", |tx| {
+            for file in dropped {
+                run(tx, "DELETE FROM staged_deletes WHERE file = ?1", params![file])?;
+                run(tx, "DELETE FROM lookup_runs WHERE file = ?1", params![file])?;
+                run(tx, "DELETE FROM files WHERE path = ?1 AND added_generation IS NULL", params![file])?;
+            }
+            if let Some(over) = write.over.map(|over| over.to_string()) {
+                run(tx, "UPDATE files SET write_id = ?2 WHERE write_id = ?1", params![over, id])?;
+                run(tx, "DELETE FROM staged_deletes WHERE write_id = ?1", params![over])?;
+                run(tx, "DELETE FROM writes WHERE write_id = ?1 AND version IS NULL", params![over])?;
+            }
             run(
                 tx,
                 "INSERT INTO writes
@@ -101,16 +111,6 @@ impl Metastore {
                     deleted_keys,
                 ],
             )?;
-            for file in dropped {
-                run(tx, "DELETE FROM staged_deletes WHERE file = ?1", params![file])?;
-                run(tx, "DELETE FROM lookup_runs WHERE file = ?1", params![file])?;
-                run(tx, "DELETE FROM files WHERE path = ?1 AND added_generation IS NULL", params![file])?;
-            }
-            if let Some(over) = write.over.map(|over| over.to_string()) {
-                run(tx, "UPDATE files SET write_id = ?2 WHERE write_id = ?1", params![over, id])?;
-                run(tx, "DELETE FROM staged_deletes WHERE write_id = ?1", params![over])?;
-                run(tx, "DELETE FROM writes WHERE write_id = ?1 AND version IS NULL", params![over])?;
-            }
             insert_files(tx, write.files, &file_stats)?;
             for (file, EncodedVector { bytes, sha256 }) in &deletes {
                 run(

@@ -217,6 +217,8 @@ pub(crate) struct State {
     files: Vec<CataloguedFile>,
     /// By version and generation.
     pins: HashMap<(u64, u64), usize>,
+    /// The files of each pinned private view, which may be staged ones.
+    private_pins: Vec<Arc<[VisibleFile]>>,
     staged: HashMap<Uuid, Staged>,
     /// Writes that have a writer in this process.
     pub(crate) writing: HashSet<Uuid>,
@@ -303,6 +305,7 @@ impl State {
             versions,
             files,
             pins: HashMap::new(),
+            private_pins: Vec::new(),
             staged,
             writing: HashSet::new(),
             moved: moved::MovedRows::default(),
@@ -401,10 +404,18 @@ impl State {
 
     /// Counts one more pin on a view that is pinned.
     pub(crate) fn pin_again(&mut self, view: &VersionView) {
+        if view.private {
+            self.private_pins.push(Arc::clone(&view.files));
+        }
         *self.pins.entry((view.version, view.generation)).or_default() += 1;
     }
 
     pub(crate) fn unpin(&mut self, view: &VersionView) {
+        if view.private
+            && let Some(at) = self.private_pins.iter().position(|files| Arc::ptr_eq(files, &view.files))
+        {
+            self.private_pins.swap_remove(at);
+        }
         let pin = (view.version, view.generation);
         if let Some(count) = self.pins.get_mut(&pin) {
             *count -= 1;

@@ -1,11 +1,13 @@
 //! What statements of a transaction do together, and how it sees a version meanwhile.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use uuid::Uuid;
 
 use super::change::{Refusal, summarize};
 use super::{Deletes, Staged, State, VersionView, VisibleFile};
+use crate::file::data_file::DataFile;
 use crate::format::deletion_vector::DeletionVector;
 use crate::format::layout;
 use crate::schema::TableSchema;
@@ -39,6 +41,24 @@ impl Staged {
         Ok(self)
     }
 
+    /// Whether it begins with the files of `earlier`.
+    pub(crate) fn follows(&self, earlier: &Staged) -> bool {
+        self.files.iter().take(earlier.files.len()).map(|file| file.id).eq(earlier.files.iter().map(|file| file.id))
+    }
+
+    /// The same write, if `files` have the rows that it shows of those that are `gone`.
+    pub(crate) fn merged(&self, gone: &HashSet<Uuid>, files: &[Arc<DataFile>]) -> Self {
+        let mut merged = self.clone();
+        merged.files.retain(|file| !gone.contains(&file.id));
+        merged.files.extend_from_slice(files);
+        merged.deletes.retain(|file, _| !gone.contains(file));
+        if let Some(by_key) = &mut merged.by_key {
+            by_key.keys = None;
+        }
+        merged.count_again();
+        merged
+    }
+
     /// Hides more rows, of stored files and of its own.
     pub(crate) fn hide(&mut self, more: &Deletes) {
         for (file, positions) in more {
@@ -53,8 +73,11 @@ impl Staged {
 
     /// Its files with the rows that it shows.
     pub(crate) fn visible_files(&self, sequence: u64, schema: &TableSchema) -> Vec<VisibleFile> {
-        let hidden = |id: Uuid| self.deletes.get(&id).cloned().map(Arc::new);
-        self.files.iter().map(|file| VisibleFile::new(file, sequence, schema).without(hidden(file.id))).collect()
+        self.files.iter().map(|file| self.visible_file(file, sequence, schema)).collect()
+    }
+
+    fn visible_file(&self, file: &Arc<DataFile>, sequence: u64, schema: &TableSchema) -> VisibleFile {
+        VisibleFile::new(file, sequence, schema).without(self.deletes.get(&file.id).cloned().map(Arc::new))
     }
 
     fn count_again(&mut self) {
@@ -78,6 +101,39 @@ impl State {
             }
             write.kept.push((write_id, Arc::new(copy)));
         }
+    }
+
+    /// The last files of a staged write, which no earlier savepoint has, and no reader but `own`.
+    pub(crate) fn unshared_files(&self, write_id: Uuid, own: Option<&VersionView>) -> &[Arc<DataFile>] {
+        let Some(write) = self.staged.get(&write_id) else { return &[] };
+        let saved = write.kept.iter().rfind(|(id, _)| *id != write_id).map_or(0, |(_, kept)| kept.files.len());
+        let is_read = |file: &Arc<DataFile>| {
+            self.private_pins.iter().any(|files| {
+                own.is_none_or(|own| !Arc::ptr_eq(&own.files, files))
+                    && files.iter().any(|entry| entry.file.id == file.id)
+            })
+        };
+        let read = write.files.iter().rposition(is_read).map_or(0, |at| at + 1);
+        write.files.get(saved.max(read)..).unwrap_or_default()
+    }
+
+    /// Counts a pin on the rows that a staged write shows of some of its files, which have one schema. `None` without files.
+    pub(crate) fn pin_staged(&mut self, write_id: Uuid, files: &[Arc<DataFile>]) -> Option<VersionView> {
+        let (write, schema) = (self.staged.get(&write_id)?, Arc::clone(&files.first()?.schema));
+        let visible = files.iter().map(|file| write.visible_file(file, 0, &schema));
+        let files: Arc<[VisibleFile]> = visible.filter(|entry| entry.rows() > 0).collect();
+        let summary = Arc::new(summarize(&files, schema.columns()));
+        let view = VersionView { schema, files, summary, private: true, ..self.current.clone() };
+        self.pin_again(&view);
+        Some(view)
+    }
+
+    /// Gives a staged write other files with the same rows, also for a savepoint that names it.
+    pub(crate) fn replace_staged(&mut self, write_id: Uuid, mut write: Staged) {
+        write.kept = self.discard(write_id).map(|former| former.kept).unwrap_or_default();
+        let savepoints: Vec<Uuid> = write.kept.iter().map(|(id, _)| *id).collect();
+        self.seal(write_id, write);
+        self.keep(write_id, &savepoints);
     }
 
     /// The write that returns when this one is discarded, unless it could not be published any more.

@@ -3,6 +3,7 @@
 
 pub(crate) mod alter;
 mod assigned;
+mod merge;
 pub(crate) mod publish;
 pub(crate) mod replace;
 mod savepoint;

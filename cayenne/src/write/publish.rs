@@ -8,6 +8,7 @@ use uuid::Uuid;
 
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
+use crate::file::data_file::DataFile;
 use crate::keyed::resolve::{Effects, KeyedWrite, resolve};
 use crate::keys::position::Position;
 use crate::metastore::Committed;
@@ -332,10 +333,15 @@ fn discard(inner: &Arc<Inner>, write_id: Uuid) -> Result<()> {
     };
     drop(metastore);
     inner.step(Step::DiscardFiles)?;
-    for file in &files {
+    remove_files(inner, &files)?;
+    inner.sync_files()
+}
+
+/// Removes files of a staged write that the metastore has forgotten for good.
+pub(super) fn remove_files(inner: &Inner, files: &[Arc<DataFile>]) -> Result<()> {
+    for file in files {
         inner.step(Step::RemoveFile)?;
         inner.remove_data_file(file)?;
     }
-    inner.remove_runs(files.iter().map(|file| &file.id))?;
-    inner.sync_files()
+    inner.remove_runs(files.iter().map(|file| &file.id))
 }

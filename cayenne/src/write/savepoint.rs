@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use super::staged_writer::new_write;
 use crate::error::Result;
 use crate::file::data_file::DataFile;
 use crate::format::layout;
-use crate::metastore::{Metastore, NewWrite};
+use crate::metastore::Metastore;
 use crate::partition::Inner;
 use crate::state::Staged;
 
@@ -21,20 +22,7 @@ pub(super) fn revert(
     let files = inner.state.lock().staged().get(&later).map(|later| later.files.clone()).unwrap_or_default();
     let dropped: Vec<_> = files.into_iter().skip(write.files.len()).collect();
     let names: Vec<String> = dropped.iter().map(|file| layout::file_name(file.id)).collect();
-    let record = NewWrite {
-        write_id,
-        mode: write.mode,
-        schema: &write.schema,
-        base_version: write.base_version,
-        summary: &write.summary,
-        files: &[],
-        deletes: &write.deletes,
-        key_rule: write.by_key.as_ref().map(|keys| keys.rule),
-        deleted_keys: None,
-        now_ms: write.sealed_ms,
-        over: Some(later),
-    };
-    let committed = metastore.seal_without(&record, &names)?;
+    let committed = metastore.seal_without(&new_write(write_id, &write, &[], Some(later)), &names)?;
     {
         let mut state = inner.state.lock();
         state.discard(later);

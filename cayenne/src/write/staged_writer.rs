@@ -18,7 +18,7 @@ use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::file::data_file::DataFile;
 use crate::file::file_set::{FileSet, FinishedFiles};
-use crate::file::record::Storage;
+use crate::file::record::{FileRecord, Storage};
 use crate::format::deletion_vector::DeletionVector;
 use crate::format::{layout, row_id};
 use crate::keyed::resolve::{KeyedWrite, hide_repeats, resolve};
@@ -43,6 +43,7 @@ pub struct StagedWriter {
     write_id: Uuid,
     mode: WriteMode,
     base_version: u64,
+    options: WriteOptions,
     files: FileSet,
     /// The first of its complete files, once the cold tier knows of them.
     complete: Vec<Arc<DataFile>>,
@@ -153,6 +154,7 @@ impl Partition {
             write_id,
             mode,
             base_version,
+            options,
             complete: Vec::new(),
             files,
             deletes: BTreeMap::new(),
@@ -358,6 +360,7 @@ impl StagedWriter {
             write_id,
             mode,
             base_version,
+            options,
             files,
             complete,
             deletes,
@@ -395,6 +398,9 @@ impl StagedWriter {
             own.data.rows = staged.summary.data.rows;
         }
         if let Some(part) = &within {
+            if let Some(over) = part.over.filter(|_| !staged.files.is_empty()) {
+                Box::pin(partition.merge_staged(over, &staged.deletes, options)).await?;
+            }
             if keys.is_some() || !staged.deletes.is_empty() {
                 partition.await_carriers(write_id).await;
             }
@@ -516,7 +522,8 @@ pub(crate) fn seal(
     let checked = {
         let state = inner.state.lock();
         state.moved.follow(&mut write.deletes);
-        let there = over.is_none_or(|over| state.staged().contains_key(&over));
+        // A cancelled statement may arrive here after the next one has merged the files that it builds on.
+        let there = over.is_none_or(|over| state.staged().get(&over).is_some_and(|earlier| write.follows(earlier)));
         let there = if there { Ok(()) } else { Err(EARLIER_GONE.to_owned()) };
         let deletes = there.and_then(|()| state.check_deletes(&write.deletes, &write.files));
         deletes.and_then(|()| check_schema_changes(&state, &files))
@@ -528,19 +535,7 @@ pub(crate) fn seal(
         inner.keys_repeat.store(true, Ordering::SeqCst);
     }
     files.note_cold(&write.files);
-    let sealed = metastore.seal(&NewWrite {
-        write_id,
-        mode: write.mode,
-        schema: &write.schema,
-        base_version: write.base_version,
-        summary: &write.summary,
-        files: &files.records,
-        deletes: &write.deletes,
-        key_rule: write.by_key.as_ref().map(|keys| keys.rule),
-        deleted_keys: write.by_key.as_ref().map(|keys| &keys.deleted).filter(|keys| keys.len() > 0),
-        now_ms: write.sealed_ms,
-        over,
-    });
+    let sealed = metastore.seal(&new_write(write_id, &write, &files.records, over));
     let committed = match sealed {
         Ok(committed) => committed,
         Err(error) => {
@@ -561,6 +556,28 @@ pub(crate) fn seal(
     }
     inner.take_over_runs(&files.records);
     Ok(committed)
+}
+
+/// A write as the metastore records it. `files` are those that it does not know yet.
+pub(super) fn new_write<'a>(
+    write_id: Uuid,
+    write: &'a Staged,
+    files: &'a [FileRecord],
+    over: Option<Uuid>,
+) -> NewWrite<'a> {
+    NewWrite {
+        write_id,
+        mode: write.mode,
+        schema: &write.schema,
+        base_version: write.base_version,
+        summary: &write.summary,
+        files,
+        deletes: &write.deletes,
+        key_rule: write.by_key.as_ref().map(|keys| keys.rule),
+        deleted_keys: write.by_key.as_ref().map(|keys| &keys.deleted).filter(|keys| keys.len() > 0),
+        now_ms: write.sealed_ms,
+        over,
+    }
 }
 
 /// Rows of an older schema are not taken in any more, and none that a change of columns on its way could not show.

@@ -245,6 +245,78 @@ async fn an_insert_meets_those_who_wrote_its_keys_and_nobody_else() {
     conflict(open.statement(&partition, KeyRule::LastArrival, &[], &[(7, 70)]).await);
 }
 
+/// Notes the files that a transaction sees, with the rows that each holds. Returns how many there are now.
+fn note_files(open: &Open, partition: &Partition, written: &mut BTreeMap<Uuid, u64>) -> usize {
+    let files = open.pin(partition).data_files();
+    written.extend(files.iter().map(|file| (file.id, file.stored.rows)));
+    files.len()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_statements_leave_few_files_and_rewrite_few_rows() {
+    for keyed in [false, true] {
+        let dir = TempDir::new().unwrap();
+        let partition = table(&dir, keyed);
+        let (mut open, mut written) = (Open::begin(&partition).await, BTreeMap::new());
+        for id in 0..100 {
+            // Like a driver that has a savepoint around each statement.
+            if let Some(staged) = open.staged.filter(|_| id >= 50) {
+                partition.keep_staged(staged, &[staged]);
+            }
+            open.statement(&partition, KeyRule::Unique, &[], &[(id, id)]).await.unwrap();
+            if id % 8 == 0 {
+                open.statement(&partition, KeyRule::Unique, &[id / 2], &[(id / 2, -id)]).await.unwrap();
+            }
+            assert!(note_files(&open, &partition, &mut written) <= 24, "keyed = {keyed}, id {id}");
+        }
+        assert!(written.values().sum::<u64>() <= 400, "{written:?}");
+        assert!(data_files(dir.path()).len() <= 24, "merged files are removed");
+        open.check(&partition, "after merges").await;
+        drop(partition);
+        let partition = reopen(dir.path(), PartitionOptions::default()).await;
+        open.check(&partition, "after a restart").await;
+        open.commit(&partition).await.unwrap();
+        assert_eq!(values(&partition).await, Vec::from_iter(open.sees));
+        assert!(partition.verify().await.unwrap().damaged.is_empty());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn savepoints_and_readers_keep_their_files() {
+    let dir = TempDir::new().unwrap();
+    let partition = table(&dir, true);
+    let mut open = Open::begin(&partition).await;
+    for id in 0..16 {
+        open.statement(&partition, KeyRule::Unique, &[], &[(id, 0)]).await.unwrap();
+    }
+    // The next statement merges the files of this savepoint, and later ones must not.
+    let (savepoint, saved) = (open.staged.unwrap(), open.sees.clone());
+    let mut reader = None;
+    for id in 16..60 {
+        partition.keep_staged(open.staged.unwrap(), &[savepoint]);
+        open.statement(&partition, KeyRule::Unique, &[], &[(id, 0)]).await.unwrap();
+        if id == 39 {
+            reader = Some(open.pin(&partition));
+        }
+    }
+    let reader = reader.unwrap();
+    assert_eq!(rows_of(&reader).await.len(), 40);
+    let mut files = BTreeMap::new();
+    assert!(note_files(&open, &partition, &mut files) < 16);
+    assert!(reader.data_files().iter().all(|file| files.contains_key(&file.id)));
+    drop(reader);
+
+    partition.discard(open.staged.unwrap()).await.unwrap();
+    (open.staged, open.sees) = (Some(savepoint), saved);
+    open.check(&partition, "back at the savepoint").await;
+    assert_eq!(data_files(dir.path()).len(), 1);
+    open.statement(&partition, KeyRule::Unique, &[], &[(20, 1)]).await.unwrap();
+    let repeated = open.statement(&partition, KeyRule::Unique, &[], &[(3, 1)]).await;
+    assert!(matches!(repeated, Err(Error::DuplicateKey { .. })), "{repeated:?}");
+    open.commit(&partition).await.unwrap();
+    assert_eq!(values(&partition).await, Vec::from_iter(open.sees));
+}
+
 /// An update of row 1 by a transaction that has an old snapshot.
 async fn loser_again(partition: &Partition, snapshot: u64, before: &Rows) -> cayenne::Result<TransactionSummary> {
     let (before, sees) = (before.clone(), before.clone());
