@@ -14,6 +14,7 @@
 //! * [`encoder`]: rows to keys that compare and hash as the values do;
 //! * [`store`], [`map`], [`position`] and [`times`]: keys with what is known of each, in few bytes;
 //! * [`write_keys`]: repeats inside one write, over any number of batches;
+//! * [`known`]: the keys of the earlier statements of a transaction;
 //! * [`bloom`] and [`index`]: the stored keys within a budget of memory, which [`memory`] keeps account of;
 //! * [`division`]: the budgets of partitions that share one memory, by their rows and their [`demand`];
 //! * [`cold`]: the filters of files in the cold tier;
@@ -30,6 +31,7 @@ pub(crate) mod encoder;
 mod history;
 pub(crate) mod index;
 pub(crate) mod key_set;
+pub(crate) mod known;
 pub(crate) mod map;
 pub(crate) mod memory;
 pub(crate) mod position;

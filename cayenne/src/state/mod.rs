@@ -23,6 +23,7 @@ use crate::file::data_file::DataFile;
 use crate::format::deletion_vector::DeletionVector;
 use crate::format::layout;
 use crate::keys::encoder::KeyEncoding;
+use crate::keys::known::KnownKeys;
 use crate::keys::store::KeyStore;
 use crate::keys::write_keys::{KeyRule, WriteKeys};
 use crate::options::WriteMode;
@@ -164,6 +165,8 @@ pub(crate) struct StagedKeys {
     pub(crate) deleted: KeyStore,
     /// All its keys, if they fitted in memory when it was sealed by this process.
     pub(crate) keys: Option<Arc<WriteKeys>>,
+    /// From the second statement of a transaction on, if they fit in memory.
+    pub(crate) known: Option<KnownKeys>,
 }
 
 /// What a pin holds on to.
@@ -535,6 +538,7 @@ fn staged_write(write: &WriteRecord, schema: &Arc<TableSchema>, deleted: Option<
             rule,
             deleted: deleted.unwrap_or_else(|| KeyStore::new(KeyEncoding::Rows)),
             keys: None,
+            known: None,
         }),
     }
 }

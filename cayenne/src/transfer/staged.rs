@@ -204,7 +204,7 @@ impl Partition {
                     Some(keys) => key_set::decode(&keys.0, encoding).map_err(damaged)?,
                     None => crate::keys::store::KeyStore::new(encoding),
                 };
-                Some(StagedKeys { rule, deleted, keys: None })
+                Some(StagedKeys { rule, deleted, keys: None, known: None })
             }
         };
         let (mut records, mut files) = (Vec::new(), Vec::new());

@@ -397,8 +397,9 @@ impl StagedWriter {
             }
             own.data.rows = staged.summary.data.rows;
         }
+        let own_files = staged.files.len();
         if let Some(part) = &within {
-            if let Some(over) = part.over.filter(|_| !staged.files.is_empty()) {
+            if let Some(over) = part.over.filter(|_| own_files > 0) {
                 Box::pin(partition.merge_staged(over, &staged.deletes, options)).await?;
             }
             if keys.is_some() || !staged.deletes.is_empty() {
@@ -411,7 +412,7 @@ impl StagedWriter {
         if let (Some(keys), Some(keyed)) = (keys, &partition.inner.keyed) {
             guard = Some(match &within {
                 None => partition.settle_keys(keyed, keys, write_id, &mut staged).await?,
-                Some(part) => partition.settle_keys_within(keyed, keys, part, write_id, &mut staged).await?,
+                Some(part) => partition.settle_keys_within(keyed, keys, part, write_id, &mut staged, own_files).await?,
             });
         }
         let whole = staged.summary.clone();
@@ -471,7 +472,7 @@ impl Partition {
             staged.summary.data.deleted_rows += repeats;
             staged.deletes.insert(staged.files[file as usize].id, DeletionVector::new(positions));
         }
-        staged.by_key = Some(StagedKeys { rule, deleted: deletes.keys, keys });
+        staged.by_key = Some(StagedKeys { rule, deleted: deletes.keys, keys, known: None });
         self.follow_deletes(write_id, staged)?;
         if let Some(mut write) = KeyedWrite::of(staged) {
             let effects = resolve(keyed, &pin, &mut write, &guard).await?;

@@ -21,8 +21,11 @@ use crate::format::deletion_vector::DeletionVector;
 use crate::keyed::reader::{KeyReader, StoredKeys};
 use crate::keyed::resolve::{KeyedWrite, collect, hide_repeats, resolve, shares};
 use crate::keyed::rows::{CollectedKeys, KeyedRows, OrderedDeletes};
+use crate::keys::known::KnownKeys;
+use crate::keys::position::Position;
 use crate::keys::store::KeyStore;
-use crate::keys::write_keys::{KeyRule, KeyShare, WriteKeys};
+use crate::keys::times::time_at;
+use crate::keys::write_keys::{KeyRule, KeyShare, Outcome, StoredRow, WriteKeys};
 use crate::partition::Partition;
 use crate::partition::keyed::{CommitGuard, Keyed};
 use crate::partition::pin::PinnedVersion;
@@ -92,7 +95,7 @@ impl Partition {
     }
 
     /// Finds the rows that the keys of a statement take the place of, stored ones and those of the transaction, and
-    /// deletes them by position.
+    /// deletes them by position. The last `own_files` of `staged` are the statement's.
     pub(crate) async fn settle_keys_within(
         &self,
         keyed: &Keyed,
@@ -100,6 +103,7 @@ impl Partition {
         part: &TransactionPart,
         write_id: Uuid,
         staged: &mut Staged,
+        own_files: usize,
     ) -> Result<CommitGuard> {
         let guard = keyed.begin_commit().await;
         let pin = self.pin(None)?;
@@ -113,29 +117,41 @@ impl Partition {
         let late = pin.version() > part.snapshot;
         let adds = collected.as_ref().is_none_or(|collected| collected.keys.len() > 0);
         let none = || OrderedDeletes { keys: KeyStore::new(keyed.encoder.encoding()), after: Vec::new() };
+        let known = match part.over {
+            Some(over) if collected.is_some() => self.known_keys(keyed, over, &pin).await?,
+            _ => None,
+        };
+        // The files before this one are settled. Without known keys, all are settled again.
+        let first = if known.is_some() { staged.files.len() - own_files } else { 0 };
+        let unsettled = |staged: &Staged| staged.visible_files(0, &pin.view().schema).split_off(first);
         let (hidden, keys) = match collected {
-            Some(CollectedKeys { hidden, keys }) if part.over.is_none() => (hidden, Some(Arc::new(keys))),
+            Some(CollectedKeys { hidden, keys }) if part.over.is_none() || known.is_some() => {
+                (hidden, Some(Arc::new(keys)))
+            }
             _ => {
-                let files = staged.visible_files(0, &pin.view().schema);
+                let files = unsettled(staged);
                 let hidden = hide_repeats(keyed, &pin, rule, &files, &deletes).await?;
                 (hidden.map_err(|repeated| duplicate(&self.inner, repeated.key, true))?, None)
             }
         };
         let hidden: BTreeMap<Uuid, RoaringTreemap> =
-            hidden.into_iter().map(|(file, rows)| (staged.files[file as usize].id, rows)).collect();
+            hidden.into_iter().map(|(file, rows)| (staged.files[first + file as usize].id, rows)).collect();
         staged.hide(&vectors(hidden));
+        if let (Some(known), Some(keys)) = (&known, &keys) {
+            hide_repeats_of_earlier(keyed, &pin, known, keys, staged, first).await?;
+        }
         let deleted_keys = OrderedDeletes::before_all(deletes.keys);
         // What is found from here on is of the newest version, and stands for the snapshot only if the keys are as they were.
         if late && adds && rule != KeyRule::Unique {
             let before = self.pin(Some(part.snapshot))?;
-            if keys_changed(keyed, &before, &pin, staged, &deleted_keys).await? {
+            if keys_changed(keyed, &before, &pin, &unsettled(staged), &deleted_keys).await? {
                 return conflict("a key that it writes has been written since the transaction began".to_owned());
             }
         }
         let mut write = KeyedWrite {
             rule,
             overwrites: false,
-            files: staged.files.clone(),
+            files: staged.files[first..].to_vec(),
             deletes: staged.deletes.clone(),
             deleted_keys,
             keys,
@@ -145,7 +161,7 @@ impl Partition {
             // Running it again helps only if the snapshot had other rows for its keys.
             let is_race = late
                 && match self.pin(Some(part.snapshot)) {
-                    Ok(before) => keys_changed(keyed, &before, &pin, staged, &none()).await?,
+                    Ok(before) => keys_changed(keyed, &before, &pin, &unsettled(staged), &none()).await?,
                     Err(_) => true,
                 };
             return Err(if is_race {
@@ -155,18 +171,82 @@ impl Partition {
             });
         }
         staged.hide(&effects.deletes());
-        let keys = write.keys.and_then(|keys| match rule {
+        let known = write.keys.as_deref().filter(|_| part.over.is_some()).and_then(|keys| {
+            let empty = || KnownKeys::new(CollectedKeys::new(keyed, KeyRule::LastArrival).keys);
+            known.unwrap_or_else(empty).with(keys, pin.version())
+        });
+        let keys = write.keys.filter(|_| first == 0).and_then(|keys| match rule {
             KeyRule::Unique => Some(keys),
             KeyRule::LastArrival if keys.len() <= KEPT_KEYS => Some(Arc::new(as_inserts(keyed, &keys))),
             _ => None,
         });
         let deleted = KeyStore::new(keyed.encoder.encoding());
-        staged.by_key = Some(StagedKeys { rule: KeyRule::Unique, deleted, keys });
+        staged.by_key = Some(StagedKeys { rule: KeyRule::Unique, deleted, keys, known });
         let data = &staged.summary.data;
         staged.summary.keys =
             Some(KeyCounts { inserted: data.rows, superseded: data.deleted_rows, ..KeyCounts::default() });
         Ok(guard)
     }
+
+    /// The known keys of a staged write, unless one of them may have got another row by the pinned version.
+    async fn known_keys(&self, keyed: &Keyed, write_id: Uuid, now: &PinnedVersion) -> Result<Option<KnownKeys>> {
+        let known =
+            self.inner.state.lock().staged().get(&write_id).and_then(|write| write.by_key.as_ref()?.known.clone());
+        let Some(known) = known else { return Ok(None) };
+        if known.version == now.version() {
+            return Ok(Some(known));
+        }
+        let Ok(before) = self.pin(Some(known.version)) else { return Ok(None) };
+        for (file, rows) in only_in(now, &before) {
+            let mut batches = KeyReader::new(now, keyed).read_rows(&file, rows)?;
+            while let Some(batch) = batches.next().await {
+                let StoredKeys { keys, .. } = batch?;
+                if (0..keys.len()).any(|index| known.contains(keys.get(index))) {
+                    return Ok(None);
+                }
+            }
+        }
+        Ok(Some(known))
+    }
+}
+
+/// Applies the rule of a statement to the earlier rows of its keys in the transaction. Its own files begin at `first`.
+async fn hide_repeats_of_earlier(
+    keyed: &Keyed,
+    pin: &PinnedVersion,
+    known: &KnownKeys,
+    keys: &WriteKeys,
+    staged: &mut Staged,
+    first: usize,
+) -> Result<()> {
+    let wanted: Vec<_> = keys.keys().iter().filter(|key| known.contains(*key)).collect();
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    let reader = KeyReader::new(pin, keyed);
+    let (conditions, files) = (reader.conditions(&wanted)?, staged.visible_files(0, &pin.view().schema));
+    let mut hidden = BTreeMap::<Uuid, RoaringTreemap>::new();
+    for entry in &files[..first] {
+        let mut batches = reader.read(entry, conditions.clone())?;
+        while let Some(batch) = batches.next().await {
+            let StoredKeys { keys: found, times, rows } = batch?;
+            for (index, row) in rows.into_iter().enumerate() {
+                let Some(number) = keys.number(found.get(index)) else { continue };
+                let time = times.as_ref().and_then(|times| time_at(times, index));
+                let earlier = StoredRow { position: Position::NOWHERE, time };
+                let (file, row) = match (keys.outcome(number, Some(earlier)), keys.row(number)) {
+                    (Outcome::Refused, _) => {
+                        return Err(duplicate(pin.inner(), keyed.encoder.describe(found.get(index)), true));
+                    }
+                    (Outcome::Superseded, Some(own)) => (&files[first + own.file as usize], own.row),
+                    _ => (entry, row),
+                };
+                hidden.entry(file.file.id).or_default().insert(u64::from(row));
+            }
+        }
+    }
+    staged.hide(&vectors(hidden));
+    Ok(())
 }
 
 /// The keys that have a row, once the rows that they replace are deleted by position.
@@ -181,22 +261,21 @@ fn as_inserts(keyed: &Keyed, keys: &WriteKeys) -> WriteKeys {
     inserts
 }
 
-/// Whether a key of a write is one of a row that came or went between two versions. Rows that only moved do not count, as far as
+/// Whether a key of these files is one of a row that came or went between two versions. Rows that only moved do not count, as far as
 /// they can be followed.
 async fn keys_changed(
     keyed: &Keyed,
     before: &PinnedVersion,
     now: &PinnedVersion,
-    write: &Staged,
+    files: &[VisibleFile],
     deleted: &OrderedDeletes,
 ) -> Result<bool> {
-    let files = write.visible_files(0, &now.view().schema);
     let rows = files.iter().map(|entry| entry.file.summary.rows).sum();
     if shares(keyed, rows).count() > 1 {
         // More keys than fit in memory: it may well be one of them.
         return Ok(true);
     }
-    let collected = collect(keyed, now, KeyRule::LastArrival, &files, deleted, KeyShare::ALL).await?;
+    let collected = collect(keyed, now, KeyRule::LastArrival, files, deleted, KeyShare::ALL).await?;
     let Ok(CollectedKeys { keys, .. }) = collected else { return Ok(true) };
     let (mut gone, mut came) = (BTreeMap::<Uuid, RoaringTreemap>::new(), BTreeMap::new());
     for (one, other, matched) in [(before, now, &mut gone), (now, before, &mut came)] {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::array::RecordBatch;
 use cayenne::{
-    CompactionResources, Error, KeyRule, Partition, PartitionOptions, RowOrder, ScanRequest, TableSettings,
+    CompactionResources, Error, KeyRule, Partition, PartitionOptions, ReadCache, RowOrder, ScanRequest, TableSettings,
     TransactionPart, TransactionSummary, Tuning, WriteMode, WriteOptions, scan,
 };
 use tempfile::TempDir;
@@ -71,8 +71,10 @@ impl Open {
         let write_id = Uuid::new_v4();
         let options = WriteOptions { key_rule: Some(rule), ..WriteOptions::default() };
         let mut writer = partition.begin_write_with(write_id, WriteMode::Append, options).await?;
-        for batch in row_ids(&self.pin(partition), |id| gone.contains(&id)).await {
-            writer.delete_batch(&batch)?;
+        if !gone.is_empty() {
+            for batch in row_ids(&self.pin(partition), |id| gone.contains(&id)).await {
+                writer.delete_batch(&batch)?;
+            }
         }
         if !new.is_empty() {
             writer.write(batch(new)).await?;
@@ -315,6 +317,50 @@ async fn savepoints_and_readers_keep_their_files() {
     assert!(matches!(repeated, Err(Error::DuplicateKey { .. })), "{repeated:?}");
     open.commit(&partition).await.unwrap();
     assert_eq!(values(&partition).await, Vec::from_iter(open.sees));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_insert_of_a_new_key_reads_no_earlier_file() {
+    let (dir, cache) = (TempDir::new().unwrap(), ReadCache::new(1 << 20));
+    let options = PartitionOptions { cache: cache.clone(), ..PartitionOptions::default() };
+    let partition = create_keyed(dir.path(), by_time(by_id()), options);
+    let insert = async |over: Option<Uuid>, rule: KeyRule, id: i64, value: i64, at: i64| -> cayenne::Result<Uuid> {
+        let write_id = Uuid::new_v4();
+        let options = WriteOptions { key_rule: Some(rule), tail_bytes: 8 << 10, ..WriteOptions::default() };
+        let mut writer = partition.begin_write_with(write_id, WriteMode::Append, options).await?;
+        writer.write(rows(&[Row { at: Some(at), ..row(id, value) }])).await?;
+        writer.finish_within(TransactionPart { snapshot: 0, over }).await.map(|_| write_id)
+    };
+    let reads = async || {
+        let stats = cache.segment_stats().await;
+        stats.hits + stats.misses
+    };
+    let (mut over, mut counts) = (None, Vec::new());
+    for id in 0..40 {
+        let before = reads().await;
+        over = Some(insert(over, KeyRule::Unique, id, 0, 5).await.unwrap());
+        counts.push(reads().await - before);
+    }
+    // The second statement reads the first one's keys, and two merge files.
+    assert!(counts[1] > counts[0] && counts.iter().filter(|count| **count > counts[0]).count() <= 3, "{counts:?}");
+
+    // Each rule meets the earlier rows, merged or not.
+    for id in [1, 38] {
+        let repeated = insert(over, KeyRule::Unique, id, 1, 5).await;
+        assert!(matches!(repeated, Err(Error::DuplicateKey { .. })), "{repeated:?}");
+        over = Some(insert(over, KeyRule::NewestTime, id, 2, 6).await.unwrap());
+        over = Some(insert(over, KeyRule::NewestTime, id, 3, 5).await.unwrap());
+    }
+    over = Some(insert(over, KeyRule::LastArrival, 2, 2, 0).await.unwrap());
+    let seen = rows_of(&partition.pin_with(0, over.unwrap()).unwrap()).await;
+    let expected: Vec<(i64, i64)> = (0..40).map(|id| (id, if matches!(id, 1 | 2 | 38) { 2 } else { 0 })).collect();
+    assert_eq!(seen.iter().map(|row| (row.id, row.value)).collect::<Vec<_>>(), expected);
+
+    // A commit of another key is no conflict, and one of an earlier key is.
+    upsert(&partition, &[batch(&[(100, 0)])]).await;
+    over = Some(insert(over, KeyRule::Unique, 40, 0, 5).await.unwrap());
+    upsert(&partition, &[batch(&[(7, 0)])]).await;
+    conflict(insert(over, KeyRule::LastArrival, 41, 0, 5).await);
 }
 
 /// An update of row 1 by a transaction that has an old snapshot.
