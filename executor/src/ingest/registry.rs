@@ -91,6 +91,14 @@ impl Registry {
         inner.replicated.remove(&id);
     }
 
+    /// Forgets a write of a transaction if a later one has absorbed it, having `sealed` all its partitions.
+    pub(super) fn forget_absorbed(&self, id: WriteId, sealed: &[PartitionId]) {
+        let write = self.inner.lock().writes.get(&id).cloned();
+        if write.is_some_and(|write| write.partitions().iter().all(|partition| sealed.contains(partition))) {
+            self.forget(id);
+        }
+    }
+
     /// Ends it and refuses everything that still comes for it.
     pub(super) fn drop_write(&self, id: WriteId, reason: &str) -> Option<Arc<OpenWrite>> {
         let mut inner = self.inner.lock();

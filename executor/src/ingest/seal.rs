@@ -1,5 +1,5 @@
 //! `Prepare`: the end of a write's rows. What is held must be exactly what was sent.
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_core::{
     error::{Error, Result},
@@ -75,7 +75,12 @@ impl Ingest {
             self.seal_parts(&write, &request.partitions).await
         };
         match sealing.await {
-            Ok(partitions) => Ok(proto::SealReply { incarnation: self.incarnation.to_string(), partitions }),
+            Ok(partitions) => {
+                for over in request.partitions.iter().filter_map(absorbed_write).collect::<BTreeSet<_>>() {
+                    self.registry.forget_absorbed(over, &named);
+                }
+                Ok(proto::SealReply { incarnation: self.incarnation.to_string(), partitions })
+            }
             Err(error) => {
                 self.drop_write(id, &error.message).await;
                 Err(error)
@@ -170,6 +175,10 @@ fn only_appends(part: &proto::SealPartition) -> bool {
 /// The write that a statement absorbs, followed by those of its transaction's savepoints.
 pub(super) fn earlier_writes(part: &proto::SealPartition) -> Result<Vec<WriteId>> {
     part.within.iter().flat_map(|within| within.over.split_whitespace()).map(write_id).collect()
+}
+
+pub(super) fn absorbed_write(part: &proto::SealPartition) -> Option<WriteId> {
+    earlier_writes(part).ok()?.first().copied()
 }
 
 fn transaction_part(part: &proto::SealPartition) -> Result<Option<TransactionPart>> {
