@@ -67,7 +67,7 @@ use crate::{
         draws::Draws,
         foreign_keys::checks_of,
         held::Held,
-        key_work::KeyWork,
+        key_work::{Inserted, KeyWork},
         load::{Begun, TableLoad},
         pushes::Pushes,
         replaced::replaced,
@@ -133,6 +133,8 @@ pub struct StatementContext {
     pub(crate) held: Option<Arc<Held>>,
     /// Set while a statement makes several writes, whose foreign keys are enforced after the last.
     pub(crate) key_work: Option<Arc<KeyWork>>,
+    /// Set while an insert of a transaction stages rows whose foreign keys are checked next.
+    pub(crate) inserted: Option<Arc<Inserted>>,
     /// For the plain inserts of a transaction, in place of the table's.
     pub(crate) key_rule: Option<KeyRule>,
     /// Set while a failed statement is bound again, for the position of its error.
@@ -237,6 +239,7 @@ impl Engine {
             kept_files: None,
             held: None,
             key_work: None,
+            inserted: None,
             key_rule: None,
             sought: None,
             declined_draws: None,
@@ -436,6 +439,11 @@ impl StatementContext {
         Self { held: Some(Arc::clone(held)), ..self.clone() }
     }
 
+    /// The same, for an insert whose rows are listed.
+    pub(crate) fn listing_rows(&self, inserted: &Arc<Inserted>) -> Self {
+        Self { inserted: Some(Arc::clone(inserted)), ..self.clone() }
+    }
+
     /// The same, to locate an error.
     pub(crate) fn seeking(&self, sought: Sought) -> Self {
         Self { sought: Some(Arc::new(sought)), ..self.for_request(&self.request) }
@@ -629,7 +637,7 @@ impl StatementContext {
                 None => (table, input),
             };
             let writer = self.writer.with_key_rule(self.key_rule).with_log(transaction.log());
-            let writer = writer.with_draws(Draws::of(attempt)).with_policy(policy);
+            let writer = writer.with_draws(Draws::of(attempt)).with_policy(policy).with_inserted(self.inserted.clone());
             let mut write = writer.write_within(attempt, (state, stored), input, kind, caller, &staged).await;
             if let (Some(translation), Err(failure)) = (&translation, &mut write) {
                 translation.reword(&mut failure.error);

@@ -137,6 +137,7 @@ impl StatementContext {
             .with_log(log)
             .with_draws(draws)
             .with_view(view)
+            .with_inserted(self.inserted.clone())
             .with_policy(self.ingestion_policy(state, table)?);
         let Some(transaction) = self.transaction() else {
             return writer.ingest(state, table, rows, WriteKind::Append, caller).await;

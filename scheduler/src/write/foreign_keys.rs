@@ -3,6 +3,8 @@
 //! Owners compare what the transaction has staged with its snapshot. The values that a child has gained are looked up in the
 //! parent, and those that a parent has lost in the child. The commit validates these look-ups at every isolation level, so of a
 //! concurrent insert and delete only one succeeds.
+//!
+//! That comparison grows with the transaction. So after an insert of a few rows, only their values are looked up at first.
 use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, Link, Table};
@@ -87,11 +89,13 @@ pub(crate) fn checks_of(state: &ClusterState, table: &Table, kind: WriteKind<'_>
 }
 
 impl Writer {
-    /// Fails if the transaction violates a key. The error quotes a value only if `shows_values`.
+    /// Fails if the transaction violates a key. The error quotes a value only if `shows_values`. `inserted` has
+    /// all that it has written since the key last held, if that is known.
     pub(crate) fn check_key<'a>(
         &'a self,
         transaction: &'a Transaction,
         check: &'a KeyCheck,
+        inserted: Option<&'a RecordBatch>,
         shows_values: bool,
         workload: Workload,
     ) -> BoxFuture<'a, Result<()>> {
@@ -105,6 +109,14 @@ impl Writer {
                 if check.checked != Checked::StoredBefore {
                     attempt = attempt.with_extension(Arc::clone(transaction.premises()));
                 }
+                // A row without a parent may have been replaced at once, so only the comparison proves a violation.
+                if let Some(rows) = inserted
+                    && check.checked == Checked::Added
+                    && !is_altered(&state, link.child)
+                    && have_parents(&attempt, &state, link, rows).boxed().await?
+                {
+                    return Ok(());
+                }
                 let found = find_violation(&attempt, &state, transaction, link, check.checked).boxed().await?;
                 let Some(value) = found else { return Ok(()) };
                 Err::<(), PlanError>(violation(link, check.checked, shows_values.then_some(&value)).into())
@@ -112,6 +124,32 @@ impl Writer {
             checking.boxed()
         }))
     }
+}
+
+/// Whether the transaction has changed the columns of a table.
+fn is_altered(state: &ClusterState, table: &Table) -> bool {
+    state.draft(table.id).is_some_and(|draft| !draft.keeps_columns())
+}
+
+/// Whether these rows of the child satisfy a key.
+async fn have_parents(attempt: &Attempt, state: &ClusterState, link: Link<'_>, rows: &RecordBatch) -> PlanResult<bool> {
+    let values = key_values(rows, &link.key.columns)?;
+    if values.columns().iter().all(|column| column.logical_null_count() == column.len()) {
+        return Ok(true);
+    }
+    let parent = (link.parent, &link.key.referenced[..]);
+    let filter = among(parent, values.columns())?;
+    let values = LogicalPlanBuilder::from(plan_of(values)?).filter(needs_parent(link))?.build()?;
+    Ok(first_joined(attempt, state, (values, filter), parent, JoinType::LeftAnti).await?.is_none())
+}
+
+/// These columns of some rows, under the names of a key.
+fn key_values(rows: &RecordBatch, columns: &[String]) -> Result<RecordBatch> {
+    let mut values = Vec::with_capacity(columns.len());
+    for (n, name) in columns.iter().enumerate() {
+        values.push((key_name(n), Arc::clone(rows.column(rows.schema_ref().index_of(name)?)), true));
+    }
+    Ok(RecordBatch::try_from_iter_with_nullable(values)?)
 }
 
 /// A value that violates a key.
@@ -130,9 +168,8 @@ async fn find_violation(
         (deleted, parent, ident(WEIGHT).lt(lit(0_i64)), child, JoinType::LeftSemi),
     ];
     // Owners do not compare rows in columns that are not committed.
-    let is_altered = |table: &Table| state.draft(table.id).is_some_and(|draft| !draft.keeps_columns());
     if matches!(checked, Checked::Stored | Checked::StoredBefore)
-        || sides.iter().any(|(rows, (table, _), ..)| *rows > 0 && is_altered(table))
+        || sides.iter().any(|(rows, (table, _), ..)| *rows > 0 && is_altered(state, table))
     {
         let values = scan(link.child, drafts::provider(state, link.child)?)?.project(aliased(child.1, key_name))?;
         let values = values.filter(needs_parent(link))?.build()?;

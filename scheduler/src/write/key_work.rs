@@ -5,10 +5,11 @@ use ancho_core::{
     error::{Condition, Error, Result},
     ids::TableId,
 };
+use ancho_exec::plan::row_checks::KeyList;
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 
-use super::foreign_keys::KeyCheck;
+use super::foreign_keys::{KeyCheck, concatenated};
 
 /// Keys that reference each other can pass an update around forever.
 const MAX_UPDATES: usize = 1000;
@@ -32,6 +33,23 @@ impl LostKeys {
         let text =
             format!("an update of foreign key {} has cascaded {MAX_UPDATES} times; the keys form a cycle", self.name);
         Err(Error::invalid(text).with(Condition::TooComplex))
+    }
+}
+
+/// The rows of an insert as they go from this scheduler to their owners, if they are few.
+#[derive(Debug, Default)]
+pub(crate) struct Inserted(Mutex<KeyList>);
+
+impl Inserted {
+    pub(super) fn push(&self, rows: &RecordBatch) {
+        self.0.lock().append(KeyList::Listed(vec![rows.clone()]));
+    }
+
+    /// `None` unless they are all `count` rows of the insert.
+    pub(crate) fn all(&self, count: u64) -> Option<RecordBatch> {
+        let listed = self.0.lock();
+        let KeyList::Listed(batches) = &*listed else { return None };
+        concatenated(batches).ok()?.filter(|rows| rows.num_rows() as u64 == count)
     }
 }
 

@@ -13,7 +13,10 @@ use datafusion::{
     logical_expr::{Cast, Expr, LogicalPlan, expr::Alias},
 };
 
-use super::target::fitted;
+use super::{expressions::MAX_LISTED_ROWS, target::fitted};
+
+/// The scan of bound rows that stand for a short list of values.
+pub(crate) const BOUND: &str = "__ancho_bound";
 
 /// The rows of a plan that only lists and casts constants, in the table's columns. `None` for any other plan, and wherever
 /// something is wrong: the ordinary way says what.
@@ -25,6 +28,17 @@ pub(super) fn rows(session: &SessionState, plan: &LogicalPlan, target: &WriteTar
     // It says what a cast means.
     let plan = session.analyzer().execute_and_check(plan, session.config_options(), |_, _| {}).ok()?;
     RecordBatch::try_new(Arc::clone(&target.schema), evaluate(session, &plan)?.columns().to_vec()).ok()
+}
+
+/// Whether the rows are a short list of values.
+pub(crate) fn is_list(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Projection(projection) => is_list(&projection.input),
+        LogicalPlan::Values(list) => list.values.len() <= MAX_LISTED_ROWS,
+        LogicalPlan::EmptyRelation(_) => true,
+        LogicalPlan::TableScan(scan) => scan.table_name.table() == BOUND,
+        _ => false,
+    }
 }
 
 fn lists_constants(plan: &LogicalPlan) -> bool {

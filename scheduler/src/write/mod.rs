@@ -28,7 +28,7 @@ pub(crate) mod key_rule;
 pub(crate) mod key_work;
 pub(crate) mod keys;
 pub(crate) mod labels;
-mod literal;
+pub(crate) mod literal;
 pub mod load;
 mod locked;
 mod new_partitions;
@@ -219,6 +219,8 @@ pub struct Writer {
     policy: Option<Arc<policies::RowPolicy>>,
     /// Those of this scheduler's sessions.
     locks: Option<Arc<crate::locks::Locks>>,
+    /// Where the rows of an insert are listed for the check of its foreign keys.
+    inserted: Option<Arc<key_work::Inserted>>,
     commit_queue: Arc<CommitQueue>,
     in_progress: Arc<abandoned::InProgress>,
     claims: Arc<claims::Claims>,
@@ -256,6 +258,7 @@ impl Writer {
             key_rule: None,
             rules: None,
             policy: None,
+            inserted: None,
             locks: None,
             commit_queue: Arc::default(),
             in_progress: Arc::default(),
@@ -317,6 +320,10 @@ impl Writer {
         });
         let planned = planned.map(|topology| Arc::clone(&topology.state));
         planned.or_else(|| self.view.clone()).unwrap_or_else(|| self.node.state())
+    }
+
+    pub(crate) fn with_inserted(self, inserted: Option<Arc<key_work::Inserted>>) -> Self {
+        Self { inserted, ..self }
     }
 
     pub(crate) fn with_copies(self, copies: Copies) -> Self {

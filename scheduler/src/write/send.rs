@@ -125,7 +125,11 @@ impl Writer {
             let is_guarded = target.form != WriteForm::Deletes
                 && guard.as_ref().is_some_and(|guard| !guard.can_delegate(&sending.schema));
             // Rows that are returned are in this scheduler already.
-            let passes_here = from_here || is_guarded || caller.returned().is_some() || self.policy.is_some();
+            let passes_here = from_here
+                || is_guarded
+                || caller.returned().is_some()
+                || self.policy.is_some()
+                || (self.inserted.is_some() && literal::is_list(&input));
             let rows = match literal::rows(attempt.session(), &input, &target) {
                 Some(rows) => Some(stream_of(rows)),
                 None if passes_here => {
@@ -324,6 +328,9 @@ impl Writer {
                     if let Some(guard) = guard.as_mut() {
                         guard.admit(&added)?;
                         guard.entries.iter_mut().try_for_each(|entries| entries.add(&added, false))?;
+                    }
+                    if let Some(inserted) = self.inserted.as_ref().filter(|_| target.form == WriteForm::Rows) {
+                        inserted.push(&added);
                     }
                     router.push_added(&added, &batch).await?;
                 }

@@ -115,6 +115,34 @@ async fn loads_are_checked(client: &Client) -> Result<()> {
     check(client, &[("SELECT count(*), max(p) FROM c", "5003 2"), ("TRUNCATE c", "5003")]).await
 }
 
+/// The first row is an orphan, so an insert that checked the earlier rows again would fail.
+async fn an_insert_checks_only_its_own_rows(client: &Client) -> Result<()> {
+    client.update("CREATE TABLE lines (id INT PRIMARY KEY, p INT)").await?;
+    let transaction = client.begin().await?;
+    transaction.update("INSERT INTO lines VALUES (0, 77)").await?;
+    transaction.update("ALTER TABLE lines ADD FOREIGN KEY (p) REFERENCES p NOT VALID").await?;
+    // Enough for their files to be merged.
+    for id in 1..=20 {
+        transaction.update(&format!("INSERT INTO lines VALUES ({id}, 1)")).await?;
+    }
+    let bound = RecordBatch::try_from_iter([("id", Arc::new(Int32Array::from(vec![21])) as ArrayRef)])?;
+    transaction.update_bound("INSERT INTO lines VALUES ($1, 2)", bound).await?;
+    for sql in ["INSERT INTO lines VALUES (22, abs(-2)), (23, NULL)", "INSERT INTO lines VALUES (24, NULL)"] {
+        transaction.update(sql).await?;
+    }
+    transaction.update("SAVEPOINT s").await?;
+    for (sql, state) in
+        [("INSERT INTO lines VALUES (25, 1), (26, 78)", "23503"), ("INSERT INTO lines VALUES (3, 1)", "23505")]
+    {
+        let refused = transaction.update(sql).await.err().map(|failure| failure.error.sqlstate().to_owned());
+        ensure!(refused.as_deref() == Some(state), "{sql}: {refused:?}");
+        transaction.update("ROLLBACK TO s").await?;
+    }
+    transaction.update("INSERT INTO lines VALUES (25, 1)").await?;
+    transaction.commit().await?;
+    check(client, &[("SELECT count(*), sum(p) FROM lines", "26 102"), ("DROP TABLE lines", "0")]).await
+}
+
 /// Each pair is allowed alone. The later commit fails, even under snapshot isolation.
 async fn of_two_writers_one_fails(one: &Client, other: &Client) -> Result<()> {
     const SNAPSHOT: &str = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ";
@@ -165,6 +193,7 @@ fn every_way_to_write_is_checked() {
         check(&client, &[TABLES, STATEMENTS, PRIVILEGES].concat()).await?;
         loads_are_checked(&client).await?;
         a_repeated_request_is_applied_once(&client).await?;
+        an_insert_checks_only_its_own_rows(&client).await?;
         flight_sql_lists_the_key(&client).await?;
         of_two_writers_one_fails(&client, &cluster.client()?).await?;
         let shown = first_column(&client.query("SHOW CREATE TABLE c").await?)?.concat();

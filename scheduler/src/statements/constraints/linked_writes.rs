@@ -13,6 +13,7 @@ use ancho_planner::{
     attempt::Attempt,
     refusal::{PlanError, PlanResult},
 };
+use arrow::array::RecordBatch;
 use datafusion::{execution::SendableRecordBatchStream, logical_expr::LogicalPlan};
 use futures::{FutureExt, future::BoxFuture};
 
@@ -22,7 +23,7 @@ use crate::{
         WriteKind,
         draws::Draws,
         foreign_keys::{KeyCheck, checks_of},
-        key_work::KeyWork,
+        key_work::{Inserted, KeyWork},
         serializable::Reads,
         transaction::{Transaction, given_up},
     },
@@ -44,10 +45,12 @@ impl StatementContext {
             }
             let work = &KeyWork::default();
             if self.transaction().is_some() {
-                let rows = self.stage_linked(work, attempt, (state, table), input, kind, caller).await?;
+                let inserted = Arc::<Inserted>::default();
+                let engine = self.listing_rows(&inserted);
+                let rows = engine.stage_linked(work, attempt, (state, table), input, kind, caller).await?;
                 // The rows are staged, so the statement must not run again.
                 let last = |error: Error| PlanError { error: given_up(error), replan: None };
-                return self.finish_keys(work, caller).await.map(|()| rows).map_err(last);
+                return self.finish_keys(work, inserted.all(rows), caller).await.map(|()| rows).map_err(last);
             }
             let mut laid_out = None;
             if kind.form() == WriteForm::Rows && growth::is_fresh(state, table) {
@@ -84,8 +87,10 @@ impl StatementContext {
             let (work, kind) = (&KeyWork::default(), WriteKind::Append);
             work.checks.lock().extend(checks_of(state, table, kind));
             if self.transaction().is_some() {
-                let rows = self.append_unchecked((state, table), rows, draws, caller).boxed().await?;
-                return self.finish_keys(work, caller).await.map(|()| rows).map_err(given_up);
+                let inserted = Arc::<Inserted>::default();
+                let engine = self.listing_rows(&inserted);
+                let rows = engine.append_unchecked((state, table), rows, draws, caller).boxed().await?;
+                return self.finish_keys(work, inserted.all(rows), caller).await.map(|()| rows).map_err(given_up);
             }
             let (laid_out, rows, _claim) = match growth::is_fresh(state, table) {
                 true => {
@@ -111,7 +116,7 @@ impl StatementContext {
         let mut engine = self.clone();
         engine.key_work = Some(Arc::clone(&work));
         let rows = writes(engine).await?;
-        self.finish_keys(&work, caller).await.map(|()| rows)
+        self.finish_keys(&work, None, caller).await.map(|()| rows)
     }
 
     /// Stages a write, and notes what must follow it.
@@ -154,7 +159,7 @@ impl StatementContext {
                 if kind.form() == WriteForm::Rows {
                     transaction.renew_except(table.id, &*self.node().linearizable().await?);
                 }
-                self.finish_keys(work, caller).await?;
+                self.finish_keys(work, None, caller).await?;
                 Ok::<u64, PlanError>(rows)
             };
             let outcome = finishing.await;
@@ -162,8 +167,14 @@ impl StatementContext {
         })
     }
 
-    /// Runs the actions, those that they cause in turn, and then the checks that are not deferred.
-    fn finish_keys<'a>(&'a self, work: &'a KeyWork, caller: &'a Caller) -> BoxFuture<'a, Result<()>> {
+    /// Runs the actions, those that they cause in turn, and then the checks that are not deferred. `inserted` are the
+    /// statement's rows, if it did nothing else.
+    fn finish_keys<'a>(
+        &'a self,
+        work: &'a KeyWork,
+        inserted: Option<RecordBatch>,
+        caller: &'a Caller,
+    ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let mut updates = 0;
             loop {
@@ -178,18 +189,23 @@ impl StatementContext {
             let (transaction, state) = (self.keys_transaction()?, self.seen_now());
             let is_due = |check: &KeyCheck, link: Link<'_>| !transaction.defer_check(check, link.key);
             checks.retain(|check| state.link(check.child, &check.name).is_some_and(|link| is_due(check, link)));
-            self.check_keys(checks.into_iter().collect()).await
+            self.check_keys_after(checks.into_iter().collect(), inserted).await
         })
     }
 
     /// Runs checks in the transaction.
     pub(crate) fn check_keys(&self, checks: Vec<KeyCheck>) -> BoxFuture<'_, Result<()>> {
+        self.check_keys_after(checks, None)
+    }
+
+    fn check_keys_after(&self, checks: Vec<KeyCheck>, inserted: Option<RecordBatch>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             for check in &checks {
                 let (transaction, state) = (self.keys_transaction()?, self.seen_now());
                 let shows_values =
                     state.link(check.child, &check.name).is_some_and(|link| self.reads_both(&state, link));
-                let checking = self.writer().check_key(transaction, check, shows_values, self.workload());
+                let checking =
+                    self.writer().check_key(transaction, check, inserted.as_ref(), shows_values, self.workload());
                 self.caller().unless_gone(checking).await?;
             }
             Ok(())

@@ -36,7 +36,7 @@ use super::{
     quoted, returning,
     run::Write,
     target::Target,
-    upsert::{BOUND, Upsert},
+    upsert::Upsert,
 };
 use crate::{
     statements::{
@@ -44,7 +44,7 @@ use crate::{
         statement::with_tables,
         update::inserted,
     },
-    write::expressions::table_of,
+    write::{expressions::table_of, literal::BOUND},
 };
 
 /// Refuses the forms that are not supported.

@@ -50,9 +50,10 @@ use super::{
 };
 use crate::write::{
     WriteKind,
-    expressions::{INPUT, MAX_LISTED_ROWS, matching, nullable, plan_over},
+    expressions::{INPUT, matching, nullable, plan_over},
     in_columns,
     keys::SeenKeys,
+    literal::is_list,
     policies::passes,
 };
 
@@ -61,8 +62,6 @@ const EXCLUDED: &str = "__ancho_excluded";
 /// The place of a new row among all, and among those of its key.
 const POSITION: &str = "__ancho_position";
 const COPY: &str = "__ancho_copy";
-/// The scan of bound rows that stand for a short list of values.
-pub(super) const BOUND: &str = "__ancho_bound";
 
 /// What an `INSERT` does with a row whose key exists.
 #[derive(Debug)]
@@ -383,17 +382,6 @@ fn updating(
         join(table, target, key)?,
         filter.unwrap_or_default()
     ))
-}
-
-/// Whether the rows are a short list of values.
-fn is_list(plan: &LogicalPlan) -> bool {
-    match plan {
-        LogicalPlan::Projection(projection) => is_list(&projection.input),
-        LogicalPlan::Values(list) => list.values.len() <= MAX_LISTED_ROWS,
-        LogicalPlan::EmptyRelation(_) => true,
-        LogicalPlan::TableScan(scan) => scan.table_name.table() == BOUND,
-        _ => false,
-    }
 }
 
 /// The plan with `source` in the place of the empty input.

@@ -88,7 +88,7 @@ impl Transactions {
     /// Runs the deferred checks before a commit.
     pub(super) async fn check_deferred(&self, transaction: &Transaction, caller: &Caller) -> Result<()> {
         for check in transaction.take_checks(&|_| true) {
-            caller.unless_gone(self.writer.check_key(transaction, &check, false, Workload::default())).await?;
+            caller.unless_gone(self.writer.check_key(transaction, &check, None, false, Workload::default())).await?;
         }
         Ok(())
     }
