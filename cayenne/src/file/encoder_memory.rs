@@ -105,12 +105,12 @@ fn initial_bytes(columns: usize) -> usize {
     (columns * BYTES_PER_COLUMN).min(columns * EMPTY_BYTES_PER_COLUMN + INITIAL_ROW_BYTES)
 }
 
-/// The most that a file may take of a pool. If a block of each column would take over half of it, files end before their
-/// blocks are full: whoever reads or sorts their rows needs the other half.
+/// The most that a file may take of a pool. That costs files their size, so it holds only if the pool has no room for a block
+/// of each column. Then it is half: whoever reads or sorts the rows needs the rest.
 pub(crate) fn file_limit(pool: &dyn MemoryPool, schema: &Schema) -> usize {
-    let columns = columns(schema);
-    let half = (limit(pool) / 2).max(initial_bytes(columns));
-    if columns * BYTES_PER_COLUMN > half { half } else { usize::MAX }
+    let (columns, all) = (columns(schema), limit(pool));
+    let initial = initial_bytes(columns);
+    if columns * BYTES_PER_COLUMN > all.max(initial) { initial.max(all / 2) } else { usize::MAX }
 }
 
 /// What one open file may hold.
@@ -161,5 +161,20 @@ fn leaves(data_type: &DataType) -> usize {
         DataType::List(item) | DataType::LargeList(item) => 1 + leaves(item.data_type()),
         DataType::FixedSizeList(item, _) => leaves(item.data_type()),
         _ => 1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::Field;
+    use datafusion::execution::memory_pool::GreedyMemoryPool;
+
+    use super::*;
+
+    #[test]
+    fn files_are_smaller_only_if_the_pool_has_no_room_for_their_blocks() {
+        let schema = Schema::new(vec![Field::new("a", DataType::Int64, true); 105]);
+        assert_eq!(file_limit(&GreedyMemoryPool::new(105 << 20), &schema), usize::MAX);
+        assert_eq!(file_limit(&GreedyMemoryPool::new(100 << 20), &schema), 50 << 20);
     }
 }
