@@ -40,10 +40,11 @@ fn memory_has_a_bound_and_who_finds_none_fails_alone() {
         client.update(&format!("INSERT INTO m {rows}")).await?;
         // The rows of one array do not spill.
         exhausted(&client, "SELECT array_length(array_agg(s ORDER BY s)) FROM m").await?;
-        let wide: Vec<String> = (0..120).map(|i| format!("c{i} BIGINT")).collect();
+        // Even without rows, a file of so many columns is larger than the pool.
+        let wide: Vec<String> = (0..1_500).map(|i| format!("c{i} BIGINT")).collect();
         client.update(&format!("CREATE TABLE w ({}) WITH (cayenne_tail_max_bytes = 0)", wide.join(", "))).await?;
-        let values: Vec<String> = (0..120).map(|i| i.to_string()).collect();
-        refused(&client, &format!("INSERT INTO w VALUES ({})", values.join(", ")), ErrorKind::Exhausted, "memory")
+        let values: Vec<String> = (0..1_500).map(|i| i.to_string()).collect();
+        refused(&client, &format!("INSERT INTO w VALUES ({})", values.join(", ")), ErrorKind::Invalid, "--memory")
             .await?;
         ensure!(single_integer(&client.query("SELECT count(*) FROM m").await?)? == 400_000, "others go on");
         cluster.stop().await
