@@ -111,7 +111,7 @@ fn scalars<'a>(values: &[Option<&'a str>], to: &DataType, rules: Rules<'_>) -> R
             rewritten.push((row, value::text(escaped)?));
         }
     }
-    if rules.text.lossless || (rules.message.is_some() && (to.is_decimal() || *to == DataType::Float32)) {
+    if rules.text.lossless || (rules.message.is_some() && to.is_numeric() && !to.is_integer() && !to.is_floating()) {
         // In other text, `12E3` is a code.
         for (row, value) in values.iter().enumerate() {
             if let Some(number) = value.filter(|value| value::kind(value) == Kind::Number && value.contains('E')) {

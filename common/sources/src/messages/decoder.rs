@@ -8,7 +8,7 @@ use ancho_core::{
     convert::{EpochUnit, convert},
     error::{Condition, Error, Result},
     source::remote::{
-        Remote,
+        Remote, mapping,
         messages::{MessageOptions, ON_BAD_MESSAGE, OnBad},
     },
     text_types::TextType,
@@ -65,6 +65,8 @@ pub(crate) struct Decoder {
     columns: Fields,
     /// The columns that take one field each.
     fields: Fields,
+    /// The names of those whose types are not inferred.
+    declared: Vec<String>,
     on_bad: OnBad,
     epochs: EpochUnit,
     reads_keys: bool,
@@ -90,7 +92,8 @@ impl Decoder {
         };
         let formats = Formats::new(remote, &options, Part::Value)?.with_defaults_for(fields.clone());
         let opens_envelopes = !take_envelopes(fields.iter().map(|field| field.name()));
-        Ok(Self { formats, columns, fields, on_bad, epochs: options.epochs, reads_keys: false, opens_envelopes })
+        let (declared, epochs) = (mapping::declared_names(remote), options.epochs);
+        Ok(Self { formats, columns, fields, declared, on_bad, epochs, reads_keys: false, opens_envelopes })
     }
 
     /// A decoder of the keys of messages. The key for one column may also be its plain value.
@@ -98,7 +101,8 @@ impl Decoder {
         let formats = Formats::new(remote, &MessageOptions::default(), Part::Key)?;
         let MessageOptions { on_bad, epochs, .. } = MessageOptions::resolve(remote)?;
         let on_bad = if on_bad == OnBad::Skip { OnBad::Skip } else { OnBad::Stop };
-        Ok(Self { formats, fields: columns.clone(), columns, on_bad, epochs, reads_keys: true, opens_envelopes: true })
+        let (fields, declared) = (columns.clone(), Vec::new());
+        Ok(Self { formats, columns, fields, declared, on_bad, epochs, reads_keys: true, opens_envelopes: true })
     }
 
     /// Whether a message has no value, or an envelope without one.
@@ -158,7 +162,7 @@ impl Decoder {
                 let contents = data.iter().map(|bytes| self.content(bytes)).collect::<Result<Vec<_>, _>>()?;
                 objects::read(&contents, &self.fields, self.epochs)?
             }
-            Encoding::Avro(schema) => avro::read(schema, data, &self.fields, self.epochs)?,
+            Encoding::Avro(schema) => avro::read(schema, data, &self.fields, &self.declared, self.epochs)?,
         };
         let (mut own, mut arrays) = (columns.into_iter(), Vec::new());
         for field in &self.columns {

@@ -9,8 +9,8 @@ use ancho_control::state::Table;
 use ancho_core::{
     error::Result,
     source::remote::{
-        Remote,
         kafka::{OFFSET, PARTITION, position::Range},
+        mapping,
     },
     spec::DatasetSpec,
     table_options::TIME_COLUMN,
@@ -117,9 +117,7 @@ fn columns(table: &Table) -> impl Iterator<Item = Expr> {
 
 fn messages(spec: &DatasetSpec, scan: Scan) -> Result<LogicalPlanBuilder> {
     // Without the declared types: the messages are decoded in the stored ones.
-    let declared = remote_of(spec)?;
-    let params = declared.own_params().map(|(key, value)| (key.clone(), value.clone())).collect();
-    let from = Remote { kind: declared.kind, from: declared.from.clone(), params };
+    let from = mapping::without_types(remote_of(spec)?);
     Ok(LogicalPlanBuilder::scan("messages", provider_as_source(remote::provider(&from, Arc::new(scan))), None)?)
 }
 

@@ -71,14 +71,14 @@ pub(crate) fn parse_strings<'a>(
 }
 
 /// As [`parse`], for the messages of a topic. They have no CSV options, a timestamp may be a number, and a decimal
-/// type or `FLOAT` must keep all digits: it may be inferred from a sample or from an older schema.
+/// type must keep all digits: it may be inferred from a sample.
 pub fn parse_message_fields<'a>(
     values: impl ExactSizeIterator<Item = Option<&'a str>>,
     to: &DataType,
     epochs: EpochUnit,
 ) -> Result<ArrayRef, BadValue> {
-    let lossless = decimal_digits(to).is_some() || *to == DataType::Float32;
-    let rules = TextRules { decimal_comma: Some(false), lossless, ..TextRules::default() };
+    let rules =
+        TextRules { decimal_comma: Some(false), lossless: decimal_digits(to).is_some(), ..TextRules::default() };
     Column { values, to, rules: &rules, has_options: false, doubts_points: false, epochs: Some(epochs) }.parse()
 }
 

@@ -62,11 +62,8 @@ fn data_type(schema: &Schema, id: Id, depth: usize, fields_left: &mut usize) -> 
     })
 }
 
-/// Whether the column is a decimal or a `FLOAT` that may lack digits of the values.
+/// Whether the column is a decimal that may lack digits of the values.
 fn may_round(own: &Type, to: &DataType) -> bool {
-    if *to == DataType::Float32 {
-        return matches!(own, Type::Double | Type::Decimal { .. } | Type::String);
-    }
     let Some(kept) = digits(to).filter(|_| to.is_decimal()) else { return false };
     match own {
         Type::Integer(_) => false,

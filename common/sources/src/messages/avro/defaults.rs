@@ -23,7 +23,7 @@ fn record<'s, 't>(schema: &'s Schema, id: Id, to: &'t DataType) -> Option<(Id, &
 }
 
 /// For each field, the index of its member.
-fn sources(members: &[Member], fields: &Fields) -> Vec<Option<usize>> {
+pub(super) fn sources(members: &[Member], fields: &Fields) -> Vec<Option<usize>> {
     let places = places(members, &fields.iter().map(|field| field.name().as_str()).collect::<Vec<_>>());
     let mut sources = vec![None; fields.len()];
     for (member, field) in places.into_iter().enumerate().filter_map(|(member, field)| Some((member, field?))) {

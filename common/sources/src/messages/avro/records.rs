@@ -63,7 +63,7 @@ enum Route<'s> {
 ///
 /// # Errors
 /// What is wrong with one of them, without saying which.
-pub(crate) fn read(schema: &Schema, data: &[&[u8]], fields: &Fields, epochs: EpochUnit) -> Result<Objects, String> {
+pub(super) fn read(schema: &Schema, data: &[&[u8]], fields: &Fields, epochs: EpochUnit) -> Result<Objects, String> {
     let Type::Record(members) = schema.get(schema.root) else {
         let texts = data.iter().map(|datum| json::to_json(schema, datum)).collect::<Result<Vec<_>, _>>()?;
         return messages::read(&texts.iter().map(String::as_str).collect::<Vec<_>>(), fields, epochs);

@@ -38,6 +38,7 @@ fn avro_keeps_its_types_while_its_schema_evolves() {
         schemas_evolve(&client, &mut kafka).await?;
         older_messages_get_defaults(&client, &mut kafka).await?;
         headers_name_schemas(&client, &mut kafka).await?;
+        only_a_declared_float_rounds(&client, &mut kafka).await?;
         bad_data_is_kept(&client, &mut kafka).await?;
         cluster.stop().await
     });
@@ -211,6 +212,29 @@ async fn headers_name_schemas(client: &Client, kafka: &mut Kafka) -> Result<()> 
     apply(client, kafka, "headed", spec).await?;
     becomes(client, "SELECT id, note FROM headed", &["2|NULL"]).await?;
     client.update("DROP TABLE headed").await?;
+    Ok(())
+}
+
+async fn only_a_declared_float_rounds(client: &Client, kafka: &mut Kafka) -> Result<()> {
+    let registry = Server::start_registry().await?;
+    let (first, second) = (record("E", &[("x", json!("float"))]), record("E", &[("x", json!("double"))]));
+    register(&registry, 1, &first);
+    register(&registry, 2, &second);
+    let older = kafka.avro(&first, Some(1), json!({"x": 0.5})).await?;
+    let newer = kafka.avro(&second, Some(2), json!({"x": 16_777_217.0})).await?;
+    let params = json!({"kafka_schema_registry_url": registry.url, "kafka_on_bad_message": "keep"});
+    let declared = json!({"params": params, "columns": [{"name": "x", "type": "FLOAT"}]});
+    for (topic, spec, wanted) in
+        [("promoted", json!({"params": params}), "1|NULL|true"), ("rounded", declared, "1|16777216.0|NULL")]
+    {
+        kafka.create(topic, 1).await?;
+        send(kafka, topic, &[&older]).await?;
+        apply(client, kafka, topic, spec).await?;
+        let sql = format!("SELECT _offset, x, _error LIKE '%does not keep%' FROM {topic}");
+        becomes(client, &sql, &["0|0.5|NULL"]).await?;
+        send(kafka, topic, &[&newer]).await?;
+        becomes(client, &sql, &["0|0.5|NULL", wanted]).await?;
+    }
     Ok(())
 }
 

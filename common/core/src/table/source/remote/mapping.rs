@@ -182,6 +182,21 @@ pub fn declared_type(remote: &Remote, name: &str) -> Option<DataType> {
     parse(columns(remote, COLUMN_TYPE).find(|(column, _)| *column == name)?.1)
 }
 
+/// The names in `columns`, also after [`without_types`].
+#[must_use]
+pub fn declared_names(remote: &Remote) -> Vec<String> {
+    columns(remote, COLUMN_TYPE).map(|(name, _)| name.to_owned()).collect()
+}
+
+/// The source with its connector's parameters, and only the names of `columns`.
+#[must_use]
+pub fn without_types(remote: &Remote) -> Remote {
+    let own = remote.own_params().map(|(key, value)| (key.clone(), value.clone()));
+    let names = remote.params.keys().filter(|key| key.starts_with(COLUMN_TYPE));
+    let params = own.chain(names.map(|key| (key.clone(), Secret::new("")))).collect();
+    Remote { kind: remote.kind, from: remote.from.clone(), params }
+}
+
 /// All of `columns`, in their order.
 #[must_use]
 pub fn declared_types(remote: &Remote) -> Vec<(String, DataType)> {
