@@ -196,13 +196,13 @@ fn other_sessions_see_no_uncommitted_column_and_lose_no_row() {
             (12, "CREATE TABLE moved AS SELECT k, w FROM t"),
         ] {
             let begin = format!("BEGIN ISOLATION LEVEL READ COMMITTED; {copy}; ALTER TABLE t DROP w");
-            let insert = format!("INSERT INTO t VALUES ({key}, 20)");
+            let insert = format!("INSERT INTO t VALUES ({key}, {key})");
             check(&[(one, &begin, ""), (other, &insert, ""), (one, "COMMIT", "!40001")]).await?;
         }
         check(&[
             (one, "BEGIN ISOLATION LEVEL READ COMMITTED; ALTER TABLE t ADD moved BIGINT; UPDATE t SET moved = w", ""),
             (one, "ALTER TABLE t DROP w; COMMIT", ""),
-            (other, "SELECT * FROM t WHERE k > 10 ORDER BY k", "11|20 12|20"),
+            (other, "SELECT * FROM t WHERE k > 10 ORDER BY k", "11|11 12|12"),
         ])
         .await?;
         cluster.stop().await
