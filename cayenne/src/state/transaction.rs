@@ -41,9 +41,10 @@ impl Staged {
         Ok(self)
     }
 
-    /// Whether it begins with the files of `earlier`.
-    pub(crate) fn follows(&self, earlier: &Staged) -> bool {
-        self.files.iter().take(earlier.files.len()).map(|file| file.id).eq(earlier.files.iter().map(|file| file.id))
+    /// Whether it has exactly the files of `earlier`, and then so many of its `own`.
+    pub(crate) fn follows(&self, earlier: &Staged, own: usize) -> bool {
+        self.files.len() == earlier.files.len() + own
+            && self.files.iter().zip(&earlier.files).all(|(one, other)| one.id == other.id)
     }
 
     /// The same write, if `files` have the rows that it shows of those that are `gone`.

@@ -524,7 +524,8 @@ pub(crate) fn seal(
         let state = inner.state.lock();
         state.moved.follow(&mut write.deletes);
         // A cancelled statement may arrive here after the next one has merged the files that it builds on.
-        let there = over.is_none_or(|over| state.staged().get(&over).is_some_and(|earlier| write.follows(earlier)));
+        let follows = |earlier: &Staged| write.follows(earlier, files.records.len());
+        let there = over.is_none_or(|over| state.staged().get(&over).is_some_and(follows));
         let there = if there { Ok(()) } else { Err(EARLIER_GONE.to_owned()) };
         let deletes = there.and_then(|()| state.check_deletes(&write.deletes, &write.files));
         deletes.and_then(|()| check_schema_changes(&state, &files))
