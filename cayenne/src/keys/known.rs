@@ -35,6 +35,10 @@ impl KnownKeys {
         fits.then_some(Self { version, ..self })
     }
 
+    pub(crate) fn count(&self) -> u64 {
+        self.keys.lock().len() as u64
+    }
+
     pub(crate) fn contains(&self, key: Key<'_>) -> bool {
         self.keys.lock().number(key).is_some()
     }

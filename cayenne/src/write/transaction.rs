@@ -197,7 +197,12 @@ impl Partition {
             return Ok(Some(known));
         }
         let Ok(before) = self.pin(Some(known.version)) else { return Ok(None) };
-        for (file, rows) in only_in(now, &before) {
+        let added = only_in(now, &before);
+        // After a load or a compaction it is cheaper to settle all keys again, and other commits wait for this.
+        if added.iter().map(|(_, rows)| rows.len()).sum::<u64>() > known.count() {
+            return Ok(None);
+        }
+        for (file, rows) in added {
             let mut batches = KeyReader::new(now, keyed).read_rows(&file, rows)?;
             while let Some(batch) = batches.next().await {
                 let StoredKeys { keys, .. } = batch?;
