@@ -6,7 +6,7 @@ use ancho_core::ids::WriteId;
 use ancho_proto::v1::SealPartition;
 use parking_lot::Mutex;
 
-use super::{Ingest, open_write::OpenWrite, seal::absorbed_write};
+use super::{Ingest, open_write::OpenWrite, seal::earlier_writes};
 
 const POLL: Duration = Duration::from_millis(20);
 /// A sealed write that was left alone for this long is unlikely to be committed soon.
@@ -19,7 +19,7 @@ pub(super) struct Awaited(Mutex<HashSet<WriteId>>);
 impl Awaited {
     /// A transaction's statement replaces its earlier write, so it is waited for in its place.
     pub(super) fn follow(&self, id: WriteId, parts: &[SealPartition]) {
-        let mut replaced = parts.iter().filter_map(absorbed_write);
+        let mut replaced = parts.iter().filter_map(|part| earlier_writes(part).ok()?.first().copied());
         let mut awaited = self.0.lock();
         if !awaited.is_empty() && replaced.any(|earlier| awaited.contains(&earlier)) {
             awaited.insert(id);

@@ -76,7 +76,7 @@ impl Ingest {
         };
         match sealing.await {
             Ok(partitions) => {
-                for over in request.partitions.iter().filter_map(absorbed_write).collect::<BTreeSet<_>>() {
+                for over in request.partitions.iter().filter_map(absorbed_for_good).collect::<BTreeSet<_>>() {
                     self.registry.forget_absorbed(over, &named);
                 }
                 Ok(proto::SealReply { incarnation: self.incarnation.to_string(), partitions })
@@ -177,8 +177,11 @@ pub(super) fn earlier_writes(part: &proto::SealPartition) -> Result<Vec<WriteId>
     part.within.iter().flat_map(|within| within.over.split_whitespace()).map(write_id).collect()
 }
 
-pub(super) fn absorbed_write(part: &proto::SealPartition) -> Option<WriteId> {
-    earlier_writes(part).ok()?.first().copied()
+/// The write that a statement absorbs, unless a savepoint can bring it back: a stop must then still wait for it.
+fn absorbed_for_good(part: &proto::SealPartition) -> Option<WriteId> {
+    let earlier = earlier_writes(part).ok()?;
+    let (over, savepoints) = earlier.split_first()?;
+    (!savepoints.contains(over)).then_some(*over)
 }
 
 fn transaction_part(part: &proto::SealPartition) -> Result<Option<TransactionPart>> {
@@ -213,6 +216,18 @@ mod tests {
         assert!(!only_appends(&proto::SealPartition { expected_deletes: 1, ..append() }));
         assert!(!only_appends(&proto::SealPartition { overwrite: true, ..append() }));
         assert!(!only_appends(&proto::SealPartition { within: Some(proto::TransactionPart::default()), ..append() }));
+    }
+
+    #[test]
+    fn the_write_of_a_savepoint_is_not_forgotten() {
+        let absorbed = |over: String| {
+            let within = Some(proto::TransactionPart { snapshot: 0, over });
+            absorbed_for_good(&proto::SealPartition { within, ..Default::default() })
+        };
+        let (last, saved) = (WriteId::new(), WriteId::new());
+        assert_eq!(absorbed(format!("{last} {saved}")), Some(last));
+        assert_eq!(absorbed(format!("{saved} {saved}")), None);
+        assert_eq!(absorbed(String::new()), None);
     }
 
     #[test]
