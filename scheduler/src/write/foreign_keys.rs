@@ -133,7 +133,8 @@ fn is_altered(state: &ClusterState, table: &Table) -> bool {
 
 /// Whether these rows of the child satisfy a key.
 async fn have_parents(attempt: &Attempt, state: &ClusterState, link: Link<'_>, rows: &RecordBatch) -> PlanResult<bool> {
-    let values = key_values(rows, &link.key.columns)?;
+    let values = renamed(rows, &link.key.columns, key_name)?;
+    let values = RecordBatch::try_from_iter_with_nullable(values).map_err(Error::from)?;
     if values.columns().iter().all(|column| column.logical_null_count() == column.len()) {
         return Ok(true);
     }
@@ -141,15 +142,6 @@ async fn have_parents(attempt: &Attempt, state: &ClusterState, link: Link<'_>, r
     let filter = among(parent, values.columns())?;
     let values = LogicalPlanBuilder::from(plan_of(values)?).filter(needs_parent(link))?.build()?;
     Ok(first_joined(attempt, state, (values, filter), parent, JoinType::LeftAnti).await?.is_none())
-}
-
-/// These columns of some rows, under the names of a key.
-fn key_values(rows: &RecordBatch, columns: &[String]) -> Result<RecordBatch> {
-    let mut values = Vec::with_capacity(columns.len());
-    for (n, name) in columns.iter().enumerate() {
-        values.push((key_name(n), Arc::clone(rows.column(rows.schema_ref().index_of(name)?)), true));
-    }
-    Ok(RecordBatch::try_from_iter_with_nullable(values)?)
 }
 
 /// A value that violates a key.
@@ -223,6 +215,18 @@ pub(crate) fn key_name(position: usize) -> String {
 /// These columns under names that depend on their positions.
 pub(crate) fn aliased(columns: &[String], name: fn(usize) -> String) -> impl Iterator<Item = Expr> {
     columns.iter().enumerate().map(move |(n, column)| ident(column).alias(name(n)))
+}
+
+/// Some columns of a batch under names that depend on their positions.
+pub(crate) fn renamed(
+    rows: &RecordBatch,
+    columns: &[String],
+    name: fn(usize) -> String,
+) -> Result<Vec<(String, ArrayRef, bool)>> {
+    let column = |(n, column): (usize, &String)| -> Result<(String, ArrayRef, bool)> {
+        Ok((name(n), Arc::clone(rows.column(rows.schema_ref().index_of(column)?)), true))
+    };
+    columns.iter().enumerate().map(column).collect()
 }
 
 /// The conditions under which these columns have the values of a key.

@@ -12,7 +12,7 @@ use ancho_exec::plan::changes::{NEW_COLUMN, WriteForm};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, catalog::drafts, reads::ReadSet, refusal::PlanResult};
 use arrow::{
-    array::{ArrayRef, AsArray, BooleanArray, RecordBatch},
+    array::{AsArray, BooleanArray, RecordBatch},
     compute::{and, filter_record_batch, is_not_null, kernels::cmp::distinct, not, or},
 };
 use datafusion::{
@@ -30,7 +30,7 @@ use crate::{
     write::{
         WriteKind,
         foreign_keys::{
-            Checked, aliased, among, concatenated, equal_to_key, first_of, key_name, plan_of, scan, violation,
+            Checked, aliased, among, concatenated, equal_to_key, first_of, key_name, plan_of, renamed, scan, violation,
         },
         in_columns,
         key_work::{KeyWork, LostKeys},
@@ -49,14 +49,6 @@ fn new_name(position: usize) -> String {
 
 fn id_names() -> Vec<String> {
     row_ids::fields().iter().map(|field| field.name().clone()).collect()
-}
-
-/// Some columns of a batch under names that depend on their positions.
-fn renamed(rows: &RecordBatch, columns: &[String], name: fn(usize) -> String) -> Result<Vec<(String, ArrayRef, bool)>> {
-    let column = |(n, column): (usize, &String)| -> Result<(String, ArrayRef, bool)> {
-        Ok((name(n), Arc::clone(rows.column(rows.schema_ref().index_of(column)?)), true))
-    };
-    columns.iter().enumerate().map(column).collect()
 }
 
 /// The input of a write, the keys that it removes, and the memory of its rows if they are held.
