@@ -26,6 +26,13 @@ use crate::fetch::{CopyOrder, put_in_place};
 /// The largest partition that is verified while statements wait for its new owner.
 const MAX_VERIFIED_BYTES: u64 = 16 << 20;
 
+fn order_of(assignment: &Assignment) -> Option<CopyOrder> {
+    let copy = assignment.to_copy()?;
+    let journal = journal_folder(assignment).filter(|_| may_open_early(assignment));
+    // Nobody serves a partition that is its own already.
+    Some(CopyOrder { copy, journal, is_urgent: assignment.is_urgent() || assignment.duty == Duty::Hold })
+}
+
 impl PartitionHost {
     /// What is to be copied of these partitions: those of other executors, and own ones that are not here yet. Also those
     /// whose copies must stay.
@@ -43,12 +50,12 @@ impl PartitionHost {
             let here = self.slot(*id).map(|slot| slot.store());
             let needed = assignment.source.as_ref().map_or(0, |source| source.version);
             match (assignment.duty, here) {
-                (Duty::Copy, _) => wanted.extend(self.order_of(assignment).map(|copy| (*id, copy))),
+                (Duty::Copy, _) => wanted.extend(order_of(assignment).map(|copy| (*id, copy))),
                 (Duty::Hold, Some(Store::Open(partition))) if partition.version() >= needed => {
                     keep.insert(*id);
                 }
                 (Duty::Hold, _) => {
-                    wanted.extend(self.order_of(assignment).map(|copy| (*id, copy)));
+                    wanted.extend(order_of(assignment).map(|copy| (*id, copy)));
                     // One that is whole is about to take its place.
                     keep.insert(*id);
                 }
@@ -56,13 +63,6 @@ impl PartitionHost {
             }
         }
         (wanted, keep)
-    }
-
-    fn order_of(&self, assignment: &Assignment) -> Option<CopyOrder> {
-        let copy = assignment.to_copy()?;
-        let journal = journal_folder(assignment).filter(|_| may_open_early(assignment));
-        // Nobody serves a partition that is its own already.
-        Some(CopyOrder { copy, journal, is_urgent: assignment.is_urgent() || assignment.duty == Duty::Hold })
     }
 
     /// Puts a copy in the place of a partition that has just become this executor's. To be called with the slot's work lock
