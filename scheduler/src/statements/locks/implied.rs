@@ -18,7 +18,10 @@ use ancho_core::{
 };
 use futures::FutureExt;
 
-use super::{Scope, Taken, reached::reached};
+use super::{
+    Scope, Taken,
+    reached::{reached, refreshed},
+};
 use crate::{context::StatementContext, locks::owner, permit::Need, statements::dml};
 
 /// The table of this name, or those that the view of this name reads.
@@ -131,6 +134,9 @@ impl StatementContext {
             let statement = self.parse(text, state)?;
             self.authorize(&statement, state)?;
             let needs = Self::needs_of(&statement, state)?;
+            // The cluster commits such a refresh in no session, and would wait forever for a stronger lock of this one.
+            let is_delegated = self.transaction().is_none() && refreshed(&statement).is_some();
+            let strongest = if is_delegated { LockMode::RowExclusive } else { strongest };
             let named = needs.iter().filter_map(|need| implied(need, sql.verb(), strongest));
             let (others, their_mode) = reached(&statement, state, &self.access(state)?);
             for (name, mode) in named.chain(others.iter().map(|name| (name, their_mode))) {

@@ -7,21 +7,27 @@ use crate::statements::{
     catalog::CatalogStatement, materialized::Materialized, statement::Statement, truncate::referencing,
 };
 
-/// Such tables and views, and the mode in which the statement uses them.
+/// The materialized view whose query the statement runs again.
+pub(super) fn refreshed(statement: &Statement) -> Option<&TableName> {
+    let Statement::Catalog(statement) = statement else { return None };
+    match statement.as_ref() {
+        CatalogStatement::Materialized(Materialized::Refresh { name, with_data: true }) => Some(name),
+        _ => None,
+    }
+}
+
+/// The tables and views that it reaches, and the mode in which it uses them.
 pub(super) fn reached(statement: &Statement, state: &ClusterState, access: &Access) -> (BTreeSet<TableName>, LockMode) {
+    if let Some(query) = refreshed(statement).and_then(|name| state.table(name)?.query()) {
+        return (TableName::read_by(&query), LockMode::AccessShare);
+    }
     let changed = match statement {
         Statement::Object(statement) => statement.changed_tables(state, access),
         Statement::Change(truncate) if truncate.cascades() => {
             let named = truncate.truncations().into_iter().flatten().filter_map(|one| one.table().ok());
             BTreeSet::from_iter(referencing(state, named.collect()))
         }
-        Statement::Catalog(statement) => match statement.as_ref() {
-            CatalogStatement::Materialized(Materialized::Refresh { name, with_data: true }) => {
-                let query = state.table(name).and_then(|view| view.query());
-                return (query.map(|query| TableName::read_by(&query)).unwrap_or_default(), LockMode::AccessShare);
-            }
-            other => with_dependents(state, dropped_with_cascade(other, state)),
-        },
+        Statement::Catalog(statement) => with_dependents(state, dropped_with_cascade(statement, state)),
         _ => BTreeSet::new(),
     };
     (changed, LockMode::AccessExclusive)

@@ -171,6 +171,7 @@ fn a_statement_waits_for_a_table_that_it_reaches_through_another_object() {
         }
         for (table, sql) in [
             ("k", "REFRESH MATERIALIZED VIEW m"),
+            ("m", "REFRESH MATERIALIZED VIEW m"),
             ("m", "DROP VIEW v CASCADE"),
             ("k", "TRUNCATE p CASCADE"),
             ("k", "ALTER TYPE e RENAME VALUE 'a' TO 'z'"),
