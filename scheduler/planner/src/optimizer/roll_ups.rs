@@ -33,7 +33,7 @@ use datafusion::{
     },
 };
 
-use super::bucket_lineage::column_index;
+use super::{bucket_lineage::column_index, leakproof::cannot_fail};
 
 /// Each grouping set reads the view's groups once.
 pub(super) const MAX_SETS: usize = 16;
