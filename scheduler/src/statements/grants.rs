@@ -15,7 +15,6 @@ use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     identity::Role,
-    release::ClusterVersion,
     sql_text::{Text, Verb, significant},
 };
 use ancho_frontend::{caller::Caller, request::RequestContext};
@@ -327,7 +326,7 @@ impl GrantStatement {
         on: &Objects,
         users: BTreeSet<String>,
     ) -> Result<GrantChange> {
-        let mut possible = of_tables();
+        let mut possible = BTreeSet::from(Privilege::OF_TABLES);
         let mut objects = BTreeSet::new();
         match on {
             Objects::Tables(names) | Objects::Sequences(names) => {
@@ -384,7 +383,7 @@ impl GrantStatement {
             return Err(Error::invalid(format!("{} is a privilege on schemas; write ON SCHEMA", privilege.name()))
                 .with(Condition::BadGrant));
         }
-        let privileges = named.cloned().unwrap_or_else(|| all_of(&possible, self.revoke, state));
+        let privileges = state.storable_privileges(named.cloned().unwrap_or_else(|| all_of(&possible, self.revoke)));
         Ok(GrantChange { revoke: self.revoke, privileges, objects, users })
     }
 }
@@ -397,8 +396,9 @@ impl Defaults {
         request: &RequestContext,
         state: &ClusterState,
     ) -> Result<Vec<AccessChange>> {
-        let possible: BTreeSet<Privilege> = if self.are_sequences { OF_SEQUENCES.into() } else { of_tables() };
-        let privileges = self.named.clone().unwrap_or_else(|| all_of(&possible, revoke, state));
+        let possible: BTreeSet<Privilege> =
+            if self.are_sequences { OF_SEQUENCES.into() } else { Privilege::OF_TABLES.into() };
+        let privileges = state.storable_privileges(self.named.clone().unwrap_or_else(|| all_of(&possible, revoke)));
         if let Some(privilege) = privileges.difference(&possible).next() {
             let kind = if self.are_sequences { "sequences" } else { "tables" };
             let text = format!("{} is not a privilege on {kind}", privilege.name());
@@ -428,17 +428,9 @@ impl Defaults {
     }
 }
 
-fn of_tables() -> BTreeSet<Privilege> {
-    Privilege::OF_TABLES.into_iter().chain([Privilege::Truncate]).collect()
-}
-
 /// What `ALL` stands for. As in PostgreSQL, it lets nobody alter or drop a table.
-fn all_of(possible: &BTreeSet<Privilege>, revoke: bool, state: &ClusterState) -> BTreeSet<Privilege> {
-    let is_included = |privilege: &Privilege| match privilege {
-        Privilege::Alter | Privilege::Drop => revoke,
-        Privilege::Truncate => state.cluster_version() >= ClusterVersion::V5,
-        _ => true,
-    };
+fn all_of(possible: &BTreeSet<Privilege>, revoke: bool) -> BTreeSet<Privilege> {
+    let is_included = |privilege: &Privilege| revoke || !matches!(privilege, Privilege::Alter | Privilege::Drop);
     possible.iter().copied().filter(is_included).collect()
 }
 
@@ -567,7 +559,7 @@ fn granted(parser: &mut Parser<'_>) -> Result<Granted, ParserError> {
 }
 
 fn privilege(word: &str) -> Result<Privilege, ParserError> {
-    let mut known = of_tables().into_iter().chain(Privilege::OF_SCHEMAS);
+    let mut known = Privilege::OF_TABLES.into_iter().chain(Privilege::OF_SCHEMAS);
     known.find(|privilege| privilege.name().eq_ignore_ascii_case(word)).ok_or_else(|| {
         wrong(&format!(
             "{word} is not a privilege; there are SELECT, INSERT, UPDATE, DELETE, TRUNCATE, ALTER, DROP, CREATE and USAGE"
@@ -634,6 +626,8 @@ mod tests {
                 vec![Select, Insert, Update, Delete],
                 vec![table.clone()],
             ),
+            // Before cluster version 5, as here.
+            ("GRANT DELETE, TRUNCATE ON t TO ann", false, vec![Delete], vec![table.clone()]),
             ("GRANT CREATE ON SCHEMA public TO USER ann", false, vec![Create], vec![schema.clone()]),
             ("GRANT SELECT ON ALL TABLES IN SCHEMA public TO ann", false, vec![Select], vec![table.clone()]),
             ("REVOKE SELECT ON ALL TABLES IN SCHEMA public FROM ann CASCADE", true, vec![Select], vec![table, schema]),

@@ -220,7 +220,7 @@ mod full {
 
     async fn writes(cluster: &Guarded) -> Result<()> {
         cluster.admin.update("CREATE TABLE inbox (k BIGINT, v TEXT)").await?;
-        let blind = cluster.user("blind", &["INSERT, UPDATE, DELETE ON inbox", "SELECT ON notes"]).await?;
+        let blind = cluster.user("blind", &["INSERT, UPDATE, DELETE, TRUNCATE ON inbox", "SELECT ON notes"]).await?;
         let allowed = [
             "INSERT INTO inbox VALUES (1, 'a')",
             "TRUNCATE inbox",

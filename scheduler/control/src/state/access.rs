@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use ancho_core::{
     error::{Error, Result},
     identity::{ADMIN, Identity, Role},
+    release::ClusterVersion,
 };
 
 use super::{
@@ -27,6 +28,8 @@ pub struct Access {
     /// Whose privileges it has, its own name included.
     inherited: BTreeSet<String>,
     bypasses_policies: bool,
+    /// As it does before cluster version 5.
+    delete_allows_truncate: bool,
     /// The cluster state has the user.
     is_stored: bool,
     /// The roles that a JWT names.
@@ -156,8 +159,10 @@ impl Access {
     /// `DELETE` and `TRUNCATE` cannot be granted on columns, so they show no further one to a user who has column grants.
     #[must_use]
     pub fn sees_all_columns(&self, name: &TableName) -> bool {
-        Privilege::OF_TABLES.iter().any(|privilege| *privilege != Privilege::Delete && self.holds(*privilege, name))
-            || (self.holds(Privilege::Truncate, name) && !self.has_column_grant(name, &|_| true))
+        let counts = |privilege: Privilege| {
+            !matches!(privilege, Privilege::Delete | Privilege::Truncate) || !self.has_column_grant(name, &|_| true)
+        };
+        Privilege::OF_TABLES.iter().any(|privilege| self.holds(*privilege, name) && counts(*privilege))
     }
 
     /// Whether there is a table or view of which the user sees only some columns.
@@ -198,6 +203,7 @@ impl Access {
             role: Some(Role::Admin),
             inherited: BTreeSet::new(),
             bypasses_policies: false,
+            delete_allows_truncate: false,
             is_stored: false,
             claimed: Vec::new(),
             grants: Vec::new(),
@@ -231,7 +237,7 @@ impl Access {
             || name.is_temporary()
             || granted(privilege)
             || granted(Privilege::Owner)
-            || (privilege == Privilege::Truncate && self.holds(Privilege::Delete, name))
+            || (privilege == Privilege::Truncate && self.delete_allows_truncate && self.holds(Privilege::Delete, name))
     }
 
     /// Whether the user has a privilege on all of a schema.
@@ -368,6 +374,7 @@ impl ClusterState {
             role,
             inherited,
             bypasses_policies,
+            delete_allows_truncate: self.cluster_version < ClusterVersion::V5,
             is_stored: self.user(name).is_some(),
             claimed,
             grants,

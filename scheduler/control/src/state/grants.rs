@@ -19,6 +19,7 @@ use super::{
     apply::Applied,
     cluster::{ClusterState, TableName},
     command::{Command, Outcome},
+    default_grants::DefaultGrant,
     owners::Owned,
     users::{Accounts, no_user},
 };
@@ -48,13 +49,14 @@ pub enum Privilege {
     Usage,
     /// Every privilege on a table or view, for the user who created it.
     Owner,
-    /// Remove all rows at once, which `Delete` allows too. Since cluster version 5.
+    /// Remove all rows at once. Before cluster version 5, `Delete` stands for it.
     Truncate,
 }
 
 impl Privilege {
     /// Together, these allow everything on a table or view.
-    pub const OF_TABLES: [Self; 6] = [Self::Select, Self::Insert, Self::Update, Self::Delete, Self::Alter, Self::Drop];
+    pub const OF_TABLES: [Self; 7] =
+        [Self::Select, Self::Insert, Self::Update, Self::Delete, Self::Alter, Self::Drop, Self::Truncate];
     /// What only schemas have.
     pub const OF_SCHEMAS: [Self; 2] = [Self::Create, Self::Usage];
 
@@ -221,6 +223,32 @@ impl ClusterState {
             }
         }
         Ok(Outcome::Done)
+    }
+
+    /// Privileges as this cluster version stores them: without `TRUNCATE` where `DELETE` stands for it.
+    #[must_use]
+    pub fn storable_privileges(&self, mut privileges: BTreeSet<Privilege>) -> BTreeSet<Privilege> {
+        if self.cluster_version < ClusterVersion::V5 && privileges.contains(&Privilege::Delete) {
+            privileges.remove(&Privilege::Truncate);
+        }
+        privileges
+    }
+
+    /// Keeps the effect of grants that were stored at a `former` cluster version, where `DELETE` allowed `TRUNCATE`.
+    pub(super) fn upgrade_grants(&mut self, former: ClusterVersion) {
+        if former >= ClusterVersion::V5 || self.cluster_version < ClusterVersion::V5 {
+            return;
+        }
+        for grants in Arc::make_mut(&mut self.grants.0).values_mut() {
+            let deletes = grants.iter().filter(|(_, privilege)| *privilege == Privilege::Delete);
+            let added: Vec<_> = deletes.map(|(object, _)| (object.clone(), Privilege::Truncate)).collect();
+            Arc::make_mut(grants).extend(added);
+        }
+        let deletes = self.default_grants().iter().filter(|grant| grant.privilege == Privilege::Delete);
+        let added: Vec<_> =
+            deletes.map(|grant| DefaultGrant { privilege: Privilege::Truncate, ..grant.clone() }).collect();
+        Arc::make_mut(&mut self.accounts.defaults).extend(added);
+        self.add_truncate_in_dropped();
     }
 
     fn takes_grants(&self, name: &str) -> bool {

@@ -252,8 +252,9 @@ impl ClusterState {
         if self.owner(&object).is_some() && access.owns(name) {
             return;
         }
+        let kept = self.storable_privileges(Privilege::OF_TABLES.into());
         for former in self.granted_owners(name).map(str::to_owned).collect::<Vec<_>>() {
-            self.grants.of_mut(&former).extend(Privilege::OF_TABLES.map(|privilege| (securable.clone(), privilege)));
+            self.grants.of_mut(&former).extend(kept.iter().map(|privilege| (securable.clone(), *privilege)));
         }
         self.take_ownership(name);
         // The state does not know the role that a JWT names.

@@ -186,7 +186,8 @@ impl ClusterState {
             return Ok(Outcome::Done);
         }
         self.check_raise(to)?;
-        self.cluster_version = to;
+        let former = std::mem::replace(&mut self.cluster_version, to);
+        self.upgrade_grants(former);
         // A new cluster gets its version before its ID. The users of an upgraded one keep reading files.
         if to >= ClusterVersion::V3 && self.cluster_id.is_empty() {
             self.accounts.file_readers = super::file_readers::FileReaders::nobody();

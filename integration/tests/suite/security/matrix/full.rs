@@ -9,11 +9,12 @@ use super::{Caller, Level, Matrix, calls::Call, flight, routes, statements};
 use crate::security::{jwt::Provider, server::Server};
 
 /// Each privilege on a table, with a statement that needs it and no other. The last one drops the table.
-const PRIVILEGES: [(&str, &str); 6] = [
+const PRIVILEGES: [(&str, &str); 7] = [
     ("SELECT", "SELECT * FROM g"),
     ("INSERT", "INSERT INTO g VALUES (1)"),
     ("UPDATE", "UPDATE g SET a = 2"),
     ("DELETE", "DELETE FROM g"),
+    ("TRUNCATE", "TRUNCATE g"),
     ("ALTER", "COMMENT ON TABLE g IS 'text'"),
     ("DROP", "DROP TABLE g"),
 ];

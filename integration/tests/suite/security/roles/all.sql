@@ -21,6 +21,7 @@ app> ALTER TABLE s.listed DROP COLUMN v
 SELECT substring(relacl::text from 'app=\w+') FROM pg_class WHERE relname = 't'
 REVOKE TRUNCATE ON t FROM app
 app> DELETE FROM t
+app> TRUNCATE t
 REVOKE ALL ON t FROM app
 GRANT TRUNCATE ON t TO app
 SELECT substring(relacl::text from 'app=\w+') FROM pg_class WHERE relname = 't'

@@ -176,6 +176,7 @@ impl ClusterState {
         self.objects = cluster.objects;
         self.accounts = cluster.accounts;
         self.grants = cluster.grants;
+        self.upgrade_grants(cluster.version);
         self.policies = cluster.policies;
         // Those of the discarded state still have to be released.
         self.subscriptions.extend(cluster.subscriptions);

@@ -24,8 +24,12 @@ fn create_ann(cluster: &mut Cluster) {
 }
 
 fn select_on(table: &str) -> Command {
+    grant(Privilege::Select, table)
+}
+
+fn grant(privilege: Privilege, table: &str) -> Command {
     let objects = [Securable::Table(TableName::public(table))].into();
-    let (privileges, users) = ([Privilege::Select].into(), ["ann".to_owned()].into());
+    let (privileges, users) = ([privilege].into(), ["ann".to_owned()].into());
     Command::Grants(GrantChange { revoke: false, privileges, objects, users })
 }
 
@@ -54,6 +58,21 @@ fn grants_outlast_a_replacement_follow_a_rename_and_go_with_a_drop() {
     assert!(reads(&stored, "u"));
     cluster.ok(Command::DropTable { name: TableName::public("u"), if_exists: false });
     assert_eq!(cluster.0.grants().count(), 0);
+}
+
+#[test]
+fn stored_grants_of_delete_keep_allowing_truncate() {
+    let mut cluster = with_ann();
+    cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V4 });
+    cluster.create(new_table("later", 1, &[]));
+    let truncates =
+        |cluster: &Cluster, table: &str| access(&cluster.0, "1").holds(Privilege::Truncate, &TableName::public(table));
+    cluster.ok(grant(Privilege::Delete, "t"));
+    assert!(truncates(&cluster, "t"));
+    assert!(cluster.0.grants().all(|(_, _, privilege)| privilege != Privilege::Truncate));
+    cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V5 });
+    cluster.ok(grant(Privilege::Delete, "later"));
+    assert_eq!((truncates(&cluster, "t"), truncates(&cluster, "later")), (true, false));
 }
 
 #[test]

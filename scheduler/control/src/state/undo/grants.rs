@@ -54,6 +54,14 @@ impl ClusterState {
         }
     }
 
+    /// Their part of [`upgrade_grants`](Self::upgrade_grants).
+    pub(in crate::state) fn add_truncate_in_dropped(&mut self) {
+        let all = self.undo.dropped.values_mut().flat_map(|dropped| dropped.grants.values_mut());
+        for held in all.filter(|held| held.contains(&Privilege::Delete)) {
+            held.insert(Privilege::Truncate);
+        }
+    }
+
     /// Whether a revocation can name this: it exists, or a dropped table has the name.
     #[must_use]
     pub fn can_revoke_on(&self, object: &Securable) -> bool {

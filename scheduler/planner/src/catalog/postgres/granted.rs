@@ -41,8 +41,7 @@ fn letters(held: &BTreeSet<Privilege>, known: &[(Privilege, char)]) -> String {
 }
 
 fn letters_of_table(held: &BTreeSet<Privilege>) -> String {
-    let has_all = OF_TABLES.iter().all(|(privilege, _)| held.contains(privilege))
-        || Privilege::OF_TABLES.iter().all(|privilege| held.contains(privilege));
+    let has_all = OF_TABLES.iter().all(|(privilege, _)| held.contains(privilege));
     if has_all { ALL_OF_TABLES.to_owned() } else { letters(held, &OF_TABLES) }
 }
 
