@@ -220,6 +220,8 @@ fn days_can_be_added_across_changes_of_the_offset() {
             Gives("SELECT count(d) FROM unnest(TRY_CAST(['-infinity', 'x'] AS DATE[])) AS u(d)", "1"),
             Gives("SELECT ['2024-03-31 09:30:00'::timestamp] = '{2024-03-31 09:30:00+02}'", "true"),
             Gives("SELECT ['2024-03-31 09:30:00'::timestamp] = ['2024-03-31 09:30:00+02']", "true"),
+            Gives("SELECT ['2024-03-31 09:30:00'::timestamp] @> '{2024-03-31 09:30:00+02}'", "true"),
+            Gives("SELECT '2024-03-31 09:30:00'::timestamp >= ALL ('{2024-03-31 10:30:00+02}')", "false"),
             Gives("SELECT (['30']::interval[])[1] = INTERVAL '30 seconds'", "true"),
             Gives("SELECT in_dialect('ancho 0.3', (['30']::interval[])[1])::text LIKE '%mon%'", "true"),
             Gives("SELECT in_dialect('postgresql', t = s::timestamptz) FROM said", "true,true,true"),

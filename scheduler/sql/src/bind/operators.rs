@@ -373,7 +373,11 @@ impl Binder<'_> {
         }
         let mut value = self.expr(left, scope)?;
         let mut list = match text {
-            Some(text) => cast(lit(text), list_of(&value.get_type(scope.schema)?)),
+            Some(text) => {
+                let mut list = cast(lit(text), list_of(&value.get_type(scope.schema)?));
+                self.adapt_times(&mut list, scope.schema);
+                list
+            }
             None => self.expr(right, scope)?,
         };
         self.check_meeting([&value, &list].map(|own| numbers::type_of(own, scope.schema)), Condition::UnknownFunction)?;

@@ -85,6 +85,11 @@ impl Binder<'_> {
             return;
         }
         match expr {
+            Expr::BinaryExpr(pair) => [&mut *pair.left, &mut *pair.right].into_iter().for_each(read_array_literal),
+            Expr::ScalarFunction(call) => call.args.iter_mut().for_each(read_array_literal),
+            _ => {}
+        }
+        match expr {
             Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field }) => {
                 **expr = read_as(self.dialect, take(expr.as_mut()), field.data_type(), schema);
             }
@@ -226,6 +231,17 @@ fn read_beside(values: Vec<&mut Expr>, schema: &DFSchema) {
             text if own.is_string() => *text = offsets::as_local(take(text)),
             _ => {}
         }
+    }
+}
+
+/// The same for an array literal that an operator has cast to the type of the list beside it.
+fn read_array_literal(operand: &mut Expr) {
+    if let Expr::Cast(Cast { expr, field }) = operand
+        && field.data_type().is_nested()
+        && is_local(&base_type(field.data_type()))
+        && text_of(expr).is_some()
+    {
+        **expr = offsets::as_local(take(expr.as_mut()));
     }
 }
 
