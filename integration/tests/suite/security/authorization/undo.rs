@@ -55,7 +55,7 @@ on_both_ports!(a_revocation_reaches_dropped_tables);
 async fn a_revocation_reaches_dropped_tables(cluster: &Guarded) -> Result<()> {
     let admin = &cluster.admin;
     admin.update("ALTER SYSTEM SET undo_retention = '1h'").await?;
-    let ann = cluster.user("ann", &["CREATE ON SCHEMA public", "ALL ON private"]).await?;
+    let ann = cluster.user("ann", &["CREATE ON SCHEMA public", "ALL ON private", "DROP ON private"]).await?;
     cluster.user("bob", &["SELECT, INSERT ON private"]).await?;
     let rita = cluster.user("rita", &["read"]).await?;
     admin.update("DROP TABLE private").await?;
