@@ -24,10 +24,9 @@ use futures::FutureExt;
 
 pub use crate::bind::{
     Catalog, FoundFunction, Protected, RowRule, Rules, Sought, SqlFunction, bare_unit, bind_body, check_decimals,
-    has_parameter_in_values, is_barrier, lambda_of, locate_in_body, locate_in_row, reference_of, unchecked,
-    with_parameter_types,
+    has_parameter_in_values, is_barrier, lambda_of, locate_in_body, locate_in_row, unchecked, with_parameter_types,
 };
-pub use crate::syntax::in_dialect;
+pub use crate::syntax::{in_dialect, reference_of};
 use crate::{
     ast::{catalog_forms, clauses},
     bind,

@@ -6,12 +6,30 @@ use ancho_core::{
     dialect::{SqlDialect, folded},
     walk::{Walk, walk_expressions},
 };
-use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Value,
+use datafusion::{
+    common::TableReference,
+    logical_expr::sqlparser::ast::{
+        BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, ObjectName, Value,
+    },
 };
 
 pub(crate) fn argument(expr: Expr) -> FunctionArg {
     FunctionArg::Unnamed(FunctionArgExpr::Expr(expr))
+}
+
+pub(crate) fn table_reference(parts: &[String]) -> Option<TableReference> {
+    match parts {
+        [table] => Some(TableReference::bare(table.as_str())),
+        [schema, table] => Some(TableReference::partial(schema.as_str(), table.as_str())),
+        [catalog, schema, table] => Some(TableReference::full(catalog.as_str(), schema.as_str(), table.as_str())),
+        _ => None,
+    }
+}
+
+/// What the name of a table or function refers to, if it has one to three parts.
+#[must_use]
+pub fn reference_of(name: &ObjectName) -> Option<TableReference> {
+    table_reference(&name.0.iter().map(|part| part.as_ident().map(folded)).collect::<Option<Vec<_>>>()?)
 }
 
 /// The name of a call, if it has one part.

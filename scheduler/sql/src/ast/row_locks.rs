@@ -12,7 +12,7 @@ use datafusion::{
     sql::{parser::Statement, resolve::resolve_table_references},
 };
 
-use crate::bind::reference_of;
+use crate::syntax::reference_of;
 
 /// The table hint that tells the binder of such a table.
 const HINT: &str = "__ancho_locked";

@@ -26,14 +26,14 @@ use super::{
     calls::arguments_of,
     error::{Result, invalid, unsupported},
     lists::{Operand, keeps_elements, operand},
-    scope::{HIDDEN, Relation, Scope, columns_of, project, reference_of},
+    scope::{HIDDEN, Relation, Scope, columns_of, project},
     types::SqlType,
 };
 use crate::{
     ast::shorthands::is_try,
     dialect::numbers::{text_of, type_of},
     logical::text_types,
-    syntax::plain,
+    syntax::{plain, reference_of},
 };
 
 /// Aggregates that choose among the values of their first argument by order.

@@ -32,7 +32,7 @@ use super::{
     group::Grouping,
     order::Key,
     query::Role,
-    scope::{Reach, Scope, ScopeColumn, ambiguous, table_name, table_reference},
+    scope::{Reach, Scope, ScopeColumn, ambiguous, table_name},
     select::Clauses,
     types::SqlType,
     unnest::flattened,
@@ -40,7 +40,7 @@ use super::{
 use crate::{
     ast::{duplicate_columns::MARK, set_functions::SET_FUNCTIONS, short_clauses::column_name},
     dialect::{names, numbers::unconstrained},
-    syntax::function_name,
+    syntax::{function_name, table_reference},
 };
 
 /// How the dialect `ancho` names a column without an alias: after its bound expression, as DataFusion does.

@@ -72,7 +72,6 @@ pub use self::{
     lambdas::lambda_of,
     parameters::{has_parameter_in_values, with_parameter_types},
     protected::{Protected, RowRule, Rules, is_barrier, unchecked},
-    scope::reference_of,
     sought::{Sought, bind_body, locate_in_body, locate_in_row},
 };
 use self::{

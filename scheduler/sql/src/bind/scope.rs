@@ -26,7 +26,10 @@ use super::{
     items::Item,
     types::SqlType,
 };
-use crate::ast::named_windows::Windows;
+use crate::{
+    ast::named_windows::Windows,
+    syntax::{reference_of, table_reference},
+};
 
 /// How the names begin that statements do not use.
 pub(super) const HIDDEN: &str = "__ancho";
@@ -353,21 +356,6 @@ pub(super) fn of_names(error: SchemaError) -> BindError {
 
 pub(super) fn ambiguous(column: Column) -> BindError {
     of_names(SchemaError::AmbiguousReference { field: Box::new(column) })
-}
-
-pub(super) fn table_reference(parts: &[String]) -> Option<TableReference> {
-    match parts {
-        [table] => Some(TableReference::bare(table.as_str())),
-        [schema, table] => Some(TableReference::partial(schema.as_str(), table.as_str())),
-        [catalog, schema, table] => Some(TableReference::full(catalog.as_str(), schema.as_str(), table.as_str())),
-        _ => None,
-    }
-}
-
-/// What the name of a table or function refers to, if it has one to three parts.
-#[must_use]
-pub fn reference_of(name: &ast::ObjectName) -> Option<TableReference> {
-    table_reference(&name.0.iter().map(|part| part.as_ident().map(folded)).collect::<Option<Vec<_>>>()?)
 }
 
 pub(super) fn table_name(name: &ast::ObjectName) -> Result<TableReference> {
