@@ -42,7 +42,7 @@ use datafusion_proto::{
     physical_plan::{DefaultPhysicalExtensionCodec, PhysicalPlanDecodeContext, PhysicalProtoConverterExtension},
     protobuf::PhysicalExprNode,
 };
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, future, stream};
 use prost::Message;
 
 use super::{
@@ -313,6 +313,8 @@ impl ExecutionPlan for SmallTableExec {
             Ok(batch.project(&output)?)
         };
         let rows = stream::iter(reads).buffered(CONCURRENT_READS).try_flatten().map(select);
+        // DataFusion's `CASE` runs its first branch on an empty batch. An error there would also tell of hidden rows.
+        let rows = rows.try_filter(|batch| future::ready(batch.num_rows() > 0));
         let rows = Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows));
         Ok(counted(rows, Figures::of_source(&self.metrics, stream)))
     }

@@ -71,7 +71,8 @@ const STATEMENTS: [&str; 18] = [
 ];
 
 /// In these, the failing part reads no column of the table, or reaches it only by inference.
-const INDIRECT: [&str; 5] = [
+const INDIRECT: [&str; 6] = [
+    "SELECT k FROM numbers LEFT JOIN @ ON k = id AND pay > 0 AND CASE WHEN pay > 8000 THEN 1 / 0 ELSE 1 END > 0",
     "SELECT id FROM (SELECT k::text AS z FROM numbers) d JOIN @ ON note IN (z) WHERE z::int > 0",
     "SELECT id FROM (SELECT k::text AS z FROM numbers) d JOIN @ ON note BETWEEN z AND z WHERE z::int > 0",
     "SELECT id FROM @ WHERE CASE WHEN pay > 8000 THEN 1 / 0 END = 1",
