@@ -135,10 +135,11 @@ fn query_values(url: &str, from: usize) -> Vec<Range<usize>> {
     let Some(mark) = url[from..].find('?') else { return Vec::new() };
     let (mut spans, mut start) = (Vec::new(), from + mark + 1);
     for pair in url[start..].split('&') {
-        if let Some((name, _)) = pair.split_once('=')
-            && (is_secret_name(name) || SHORT_NAMES.iter().any(|short| name.eq_ignore_ascii_case(short)))
+        if let Some((written, _)) = pair.split_once('=')
+            && let name = percent_encoding::percent_decode_str(written).decode_utf8_lossy()
+            && (is_secret_name(&name) || SHORT_NAMES.iter().any(|short| name.eq_ignore_ascii_case(short)))
         {
-            spans.push(start + name.len() + 1..start + pair.len());
+            spans.push(start + written.len() + 1..start + pair.len());
         }
         start += pair.len() + 1;
     }
@@ -153,6 +154,7 @@ mod tests {
     fn credentials_in_urls_are_hidden() {
         for (text, shown) in [
             ("postgres://ann:p@ss@db:5432/x", "postgres://ann:***@db:5432/x"),
+            ("https://host/x?%74oken=abc&a=1", "https://host/x?%74oken=***&a=1"),
             ("`s3://AK:se/cret@lake/a` names no bucket", "`s3://AK:***@lake/a` names no bucket"),
             ("https://tok3n@h/a?page=2&api_key=k1&sig=é", "https://***@h/a?page=2&api_key=***&sig=***"),
             ("loading http://h:80/a@b?token=t: refused", "loading http://h:80/a@b?token=***: refused"),
