@@ -115,6 +115,8 @@ async fn a_first_line_that_may_be_the_header_or_a_row_is_refused() {
         ",10\n2,20\n3,30",
         "Ann,\nBob,2\nCy,3",
         "Ann,n/a\nBob,5\nCy,6",
+        "Ann,n/a\nBob,true\nCy,false",
+        "Ann,-\nBob,yes\nCy,no",
         "Ann,N/A\nBob,5\nCy,6",
         "Ann,NULL\nBob,5\nCy,6",
         "Ann,None\nBob,5\nCy,6",

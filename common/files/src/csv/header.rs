@@ -74,7 +74,9 @@ pub(super) fn first_record(sample: &Sample) -> First {
         let rows = sample.rest().iter().filter(|row| !begins_file(row));
         let values: Vec<&str> = rows.filter_map(|row| row.fields.get(index)).map(|value| value.trim()).collect();
         let kinds: Vec<Kind> = values.iter().filter_map(|value| kind(value)).collect();
-        has_boolean |= is_boolean(name) && values.iter().filter(|value| is_boolean(value)).count() * 2 > kinds.len();
+        let are_booleans = values.iter().filter(|value| is_boolean(value)).count() * 2 > kinds.len();
+        has_boolean |= are_booleans && is_boolean(name);
+        has_gap |= are_booleans && is_placeholder(name);
         let is_most = |of: &Kind| kinds.iter().filter(|kind| *kind == of).count() * 2 > kinds.len();
         match (kind(name), [Kind::Number, Kind::Digits].into_iter().find(is_most)) {
             (None, below) => {
@@ -109,7 +111,7 @@ pub(super) fn first_record(sample: &Sample) -> First {
     let is_numbered = (has_index || numbers.len() > 1)
         && !numbers.is_empty()
         && numbers.iter().zip(0_u32..).all(|(number, position)| *number == f64::from(position));
-    // A missing value above numbers or dates is what a row would have.
+    // A missing value above numbers, dates or booleans is what a row would have.
     let may_be_row = (has_gap || has_placeholder) && !first.filled().any(is_year);
     if has_name {
         let is_header = typed == 0 || is_pivot || is_numbered || has_series(first);
