@@ -22,8 +22,8 @@ use datafusion::{
     },
 };
 
-use super::parameters::{operand, position};
-use crate::uuid_values::as_uuid;
+use super::parameters::position;
+use crate::uuid_values::{as_uuid, operand};
 
 /// Most partitions that are all asked, for an index that lacks the partition columns.
 const MAX_PARTITIONS: usize = 256;

@@ -1,6 +1,5 @@
 //! Where a parameter means the same as a literal of its type, whatever its value.
 use ancho_core::tree::{PlanTree, Tree};
-use ancho_semantics::functions::uuids;
 use arrow::datatypes::Schema;
 use datafusion::{
     common::{
@@ -11,22 +10,12 @@ use datafusion::{
     logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, Volatility, expr::Placeholder, utils::merge_schema},
 };
 
+use crate::uuid_values::operand;
+
 /// The position of a parameter among `parameters`.
 pub(crate) fn position(placeholder: &Placeholder, parameters: &Schema) -> Option<usize> {
     let position = placeholder.id.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)?;
     (position < parameters.fields().len()).then_some(position)
-}
-
-/// The parameter that an operand is, and whether it is cast to `UUID`, as any string is that meets one.
-pub(crate) fn operand(expr: &Expr) -> Option<(&Placeholder, bool)> {
-    match expr {
-        Expr::Placeholder(placeholder) => Some((placeholder, false)),
-        Expr::ScalarFunction(call) if call.name() == uuids::CAST => match call.args.as_slice() {
-            [Expr::Placeholder(placeholder)] => Some((placeholder, true)),
-            _ => None,
-        },
-        _ => None,
-    }
 }
 
 /// The positions of the parameters that are cast to `UUID`.

@@ -19,7 +19,7 @@ use datafusion::{
 };
 
 use super::cost::infallible::{always_fits, is_infallible_step};
-use crate::lookup::parameters::operand;
+use crate::uuid_values::operand;
 
 /// The regular expression for a much longer `LIKE` pattern is too large to compile.
 const MAX_PATTERN_BYTES: usize = 256;
